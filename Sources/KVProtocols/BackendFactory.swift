@@ -47,7 +47,7 @@ public struct BackendFactory: Sendable {
             do throws(StorageError) {
                 return try open(context)
             } catch {
-                throw error.hiding(declarations.secrets(in: given.options))
+                throw error.redacting(declarations.secrets(in: given.options))
             }
         }
     }
@@ -71,10 +71,10 @@ public struct BackendFactory: Sendable {
     public func opening(
         with open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) -> BackendFactory {
-        BackendFactory(type, summary, options, declaredOptions, loadsLibrary, describe, open).owning(files)
+        BackendFactory(type, summary, options, declaredOptions, loadsLibrary, describe, open).withFiles(files)
     }
 
-    package func owning(_ files: BackendFiles) -> BackendFactory {
+    package func withFiles(_ files: BackendFiles) -> BackendFactory {
         var factory = self
         factory.files = files
         return factory

@@ -52,7 +52,7 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
     }
 
     /// This error without the values of secret options, which a library may have quoted.
-    package func hiding(_ secrets: [String]) -> StorageError {
+    package func redacting(_ secrets: [String]) -> StorageError {
         var error: StorageError = self
         for secret in secrets {
             error.message = error.message.replacing(secret, with: OptionDeclaration.mask)

@@ -33,7 +33,7 @@ enum BackendOpening {
         in directory: DataDirectory, _ open: (String) throws(StorageError) -> any StorageBackend
     ) -> Result<any StorageBackend, StorageError> {
         Result { () throws(StorageError) in
-            try directory.ballast.relieving { () throws(StorageError) in try open(directory.backendPath) }
+            try directory.ballast.retryingOnFullDisk { () throws(StorageError) in try open(directory.backendPath) }
         }
     }
 }

@@ -32,7 +32,7 @@ struct BackendReplacement {
     ///   the old data cannot be moved; `CancellationError`.
     func prepare() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
-        let old = try setup.otherBackend()?.name
+        let old = try setup.storedBackendIfDifferent()?.name
         // An earlier process may have moved only part of the data. Opening the directory would then move the rest,
         // regardless of the configured type.
         let isInterrupted = try DataDirectory.isBeingSetAside(path)
@@ -47,9 +47,9 @@ struct BackendReplacement {
                 "half": "\(isInterrupted)",
             ])
         // If the data cannot be moved aside, fail now rather than after a possibly endless wait.
-        let claim = try DataDirectory.claim(path)
+        let claim = try DataDirectory.exclusiveLock(path)
         try tryBackend()
-        if !isInterrupted { try setup.requireSpaceAfterSettingAside() }
+        if !isInterrupted { try setup.checkFileConflictsAfterSettingAside() }
         claim.release()
         try await awaitOtherReplicas()
         let aside = try setup.setAside()
@@ -73,14 +73,18 @@ struct BackendReplacement {
         }
     }
 
-    /// Waits until the controller has reported no obstacle for `clearance`, by which time its earlier view of the other
-    /// nodes has expired. Otherwise nodes that are restarted together could each assume that the other nodes are still
-    /// up.
+    /// Waits until the controller has reported no obstacle for `confirmationPeriod`, by which time its earlier view of
+    /// the other nodes has expired. Otherwise nodes that are restarted together could each assume that the other nodes
+    /// are still up.
     private func awaitOtherReplicas() async throws {
-        try await awaitOtherReplicas(tell: tell) { try await Task.sleep(for: BackendReplacement.interval) }
+        try await awaitOtherReplicas(reportObstacle: reportObstacle) {
+            try await Task.sleep(for: BackendReplacement.interval)
+        }
     }
 
-    private func awaitOtherReplicas(tell: (String) -> Void, pause: () async throws -> Void) async throws {
+    private func awaitOtherReplicas(reportObstacle: (String) -> Void, sleepBetweenPolls: () async throws -> Void)
+        async throws
+    {
         let configured = cluster.controlAddresses.map(\.description)
         let known = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
         let addresses = try (configured + known.filter { !configured.contains($0) }).map {
@@ -88,25 +92,26 @@ struct BackendReplacement {
         }
         let directory = configuration.backend.path
         let id = try SavedIdentifier(clusterIDIn: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
-        let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
+        let transport = Transport(Access(tlsSettings: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOtherReplicas(
-            clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses, id) }, tell: tell,
-            pause: pause)
+            clearFor: confirmationPeriod, now: { .now }, obstacle: { await obstacle(transport, addresses, id) },
+            reportObstacle: reportObstacle,
+            sleepBetweenPolls: sleepBetweenPolls)
     }
 
     /// How long the controller must continuously report no obstacle.
-    private var clearance: Duration { cluster.failAfter + cluster.heartbeat * 2 }
+    private var confirmationPeriod: Duration { cluster.failAfter + cluster.heartbeat * 2 }
 
     private struct TimedOut: Error {}
 
-    /// Whether the other replicas no longer need this node's data, and that has been true for `clearance`.
-    /// - Parameter timeout: the maximum wait, in addition to `clearance`.
+    /// Whether the other replicas no longer need this node's data, and that has been true for `confirmationPeriod`.
+    /// - Parameter timeout: the maximum wait, in addition to `confirmationPeriod`.
     func otherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
-        let deadline = ContinuousClock.now + clearance + timeout
+        let deadline = ContinuousClock.now + confirmationPeriod + timeout
         do {
             try await awaitOtherReplicas { reason in
                 logger.warning("waiting for the other replicas", metadata: ["reason": "\(reason)"])
-            } pause: {
+            } sleepBetweenPolls: {
                 guard ContinuousClock.now < deadline else { throw TimedOut() }
                 try await Task.sleep(for: BackendReplacement.interval)
             }
@@ -118,30 +123,30 @@ struct BackendReplacement {
 
     /// Polls `obstacle` until it has returned `nil` for long enough.
     /// - Parameters:
-    ///   - proof: how long `obstacle` must continuously return `nil`.
-    ///   - tell: called with the obstacle whenever it changes.
+    ///   - requiredDuration: how long `obstacle` must continuously return `nil`.
+    ///   - reportObstacle: called with the obstacle whenever it changes.
     static func awaitOtherReplicas(
-        clearFor proof: Duration, now: () -> ContinuousClock.Instant, obstacle: () async -> String?,
-        tell: (String) -> Void, pause: () async throws -> Void
+        clearFor requiredDuration: Duration, now: () -> ContinuousClock.Instant, obstacle: () async -> String?,
+        reportObstacle: (String) -> Void, sleepBetweenPolls: () async throws -> Void
     ) async throws {
         var clearSince: ContinuousClock.Instant?
-        var told = ""
+        var lastReported = ""
         while true {
-            let asked = now()
+            let polledAt = now()
             if let reason = await obstacle() {
                 clearSince = nil
-                if reason != told { tell(reason) }
-                told = reason
+                if reason != lastReported { reportObstacle(reason) }
+                lastReported = reason
             } else {
-                let since = clearSince ?? asked
+                let since = clearSince ?? polledAt
                 clearSince = since
-                if asked - since > proof { return }
+                if polledAt - since > requiredDuration { return }
             }
-            try await pause()
+            try await sleepBetweenPolls()
         }
     }
 
-    private func tell(_ reason: String) {
+    private func reportObstacle(_ reason: String) {
         logger.warning(
             """
             waiting for the other replicas: the old data can be replaced only while they are complete. \

@@ -23,9 +23,9 @@ struct BackendSetup: Sendable {
     let partitions: Int
     let logger: Logger
 
-    private var saved: SavedBackendOptions { SavedBackendOptions(dataDirectory: configuration.path) }
+    private var savedOptions: SavedBackendOptions { SavedBackendOptions(dataDirectory: configuration.path) }
 
-    private func configured() throws(StorageError) -> Selection {
+    private func configuredSelection() throws(StorageError) -> Selection {
         let (type, options) = (configuration.type, configuration.options)
         return Selection(
             type: type, options: options,
@@ -38,7 +38,7 @@ struct BackendSetup: Sendable {
     /// - Throws: `.invalid` or `.unsupported` if the configured backend or its options are unusable; `.damaged` or
     ///   `.foreign` for an unreadable marker.
     func previousBackend() throws(StorageError) -> Selection? {
-        guard let previous = try otherBackend(), try isDurable(configured()) else { return nil }
+        guard let previous = try storedBackendIfDifferent(), try isDurable(configuredSelection()) else { return nil }
         do throws(StorageError) {
             return try isDurable(previous) ? previous : nil
         } catch {
@@ -51,36 +51,38 @@ struct BackendSetup: Sendable {
 
     /// Returns the backend that wrote the directory's data, if it differs from the configured backend. Returns `nil`
     /// while the data is being moved aside.
-    func otherBackend() throws(StorageError) -> Selection? {
+    func storedBackendIfDifferent() throws(StorageError) -> Selection? {
         let path = configuration.path
-        guard let type = try DataDirectory.occupant(of: path), try !DataDirectory.isBeingSetAside(path) else {
+        guard let type = try DataDirectory.storedBackendType(of: path), try !DataDirectory.isBeingSetAside(path) else {
             return nil
         }
-        let wanted = try configured()
+        let configuredBackend = try configuredSelection()
         let marker = try FolderMarker.type(of: DataDirectory.backendPath(of: path)) ?? type
-        guard type != wanted.type || marker.hasPrefix("plugin:") && marker != wanted.marker else { return nil }
+        guard type != configuredBackend.type || marker.hasPrefix("plugin:") && marker != configuredBackend.marker else {
+            return nil
+        }
         return selection(type: type, marker: marker)
     }
 
     private func selection(type: String, marker: String) -> Selection {
-        Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
+        Selection(type: type, options: savedOptions.options(type: type, marker: marker), marker: marker)
     }
 
     /// Returns the files at the top level of the data directory that belong to the backend that wrote the data.
     func storedFiles() throws(StorageError) -> BackendFiles {
-        let path = DataDirectory.place(of: configuration.path)
+        let path = DataDirectory.canonicalPath(of: configuration.path)
         // Ignore an unreadable marker: the data may be about to be moved aside because it is corrupt.
         if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: factories) }
-        guard let type = try DataDirectory.occupant(of: path) else { return .unknown }
+        guard let type = try DataDirectory.storedBackendType(of: path) else { return .unknown }
         let isStaged = try DataDirectory.backendPath(of: path) != path
         return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: factories)
     }
 
     /// Checks that the configured backend's files would not conflict with the unrelated files that `setAside` leaves in
     /// the data directory.
-    func requireSpaceAfterSettingAside() throws(StorageError) {
+    func checkFileConflictsAfterSettingAside() throws(StorageError) {
         try ForeignEntries(in: configuration.path, besides: storedFiles())
-            .requireSpace(for: BackendRegistry.files(marker: configured().marker, in: factories))
+            .requireNoNameConflicts(for: BackendRegistry.files(marker: configuredSelection().marker, in: factories))
     }
 
     /// Moves the data into a subdirectory, and returns its path. See `DataDirectory.setAside`.
@@ -106,49 +108,55 @@ struct BackendSetup: Sendable {
         in directory: DataDirectory, previous: Selection?, reserveBytes: Int = 0, isController: Bool = false,
         metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String]
     ) async throws -> BackendChanger {
-        let wanted = try configured()
+        let configuredBackend = try configuredSelection()
         var settings = BackendChanger.Settings(partitions: partitions, metadataNames: metadataNames) {
             path throws(StorageError) in try leftover(at: path, directory)
         }
         (settings.reserveBytes, settings.isIdle) = (reserveBytes, isController)
         settings.notify = { change in
-            if change.state == .finished { forgetOptions(except: wanted) }
+            if change.state == .finished { removeSavedOptions(except: configuredBackend) }
             log(change)
         }
         do {
             // Remove the leftovers of a backend change first, because opening the backend may need their disk space.
             try directory.removeLeftovers(find: settings.findLeftover)
-            if previous == nil { forgetOptions(except: wanted) }
+            if previous == nil { removeSavedOptions(except: configuredBackend) }
         } catch {
             logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
         }
-        let current = choice(previous ?? wanted, directory)
+        let current = changerChoice(previous ?? configuredBackend, directory)
         let backend = try await BackendOpening.open(in: directory, logger: logger, with: current.open)
         do throws(StorageError) {
-            let hasRun: Bool = isController ? !directory.isNew : try directory.hasJournal()
-            if hasRun, previous == nil { try requireSameStore(backend, as: wanted) }
-            try claim(backend, for: directory, hasRun: hasRun, isController: isController)
+            let hasRunBefore: Bool = isController ? !directory.isNew : try directory.hasJournal()
+            if hasRunBefore, previous == nil { try rejectEmptyStoreIfOptionsChanged(backend, as: configuredBackend) }
+            try claim(backend, for: directory, hasRunBefore: hasRunBefore, isController: isController)
         } catch {
             try backend.close()
             throw error
         }
         do {
-            try saved.save(wanted.options, type: wanted.type, marker: wanted.marker)
+            try savedOptions.save(
+                configuredBackend.options, type: configuredBackend.type, marker: configuredBackend.marker)
         } catch {
             logger.warning(
                 "failed to save the backend's options, which a later conversion may need",
                 metadata: ["error": "\(error)"])
         }
         return BackendChanger(
-            backend, as: current, changingTo: previous.map { _ in choice(wanted, directory) }, in: directory,
+            backend, as: current, changingTo: previous.map { _ in changerChoice(configuredBackend, directory) },
+            in: directory,
             settings: settings)
     }
 
     /// Throws if the options have changed and now point to an empty store. After a typo in the options, the node would
     /// otherwise conclude that its data is lost, and discard its identity.
-    private func requireSameStore(_ backend: any StorageBackend, as wanted: Selection) throws(StorageError) {
-        let earlier: [String: OptionValue] = saved.options(type: wanted.type, marker: wanted.marker)
-        guard backend.capabilities.durable, !earlier.isEmpty, earlier != wanted.options else { return }
+    private func rejectEmptyStoreIfOptionsChanged(_ backend: any StorageBackend, as configuredBackend: Selection)
+        throws(StorageError)
+    {
+        let previousOptions: [String: OptionValue] = savedOptions.options(
+            type: configuredBackend.type, marker: configuredBackend.marker)
+        guard backend.capabilities.durable, !previousOptions.isEmpty, previousOptions != configuredBackend.options
+        else { return }
         // Ignore a read error here, because `claim` reports it.
         guard (try? StoreOwnership(of: backend, partitions: partitions).content().isEmpty) == true else { return }
         throw StorageError(
@@ -161,35 +169,37 @@ struct BackendSetup: Sendable {
     ///
     /// A node that has run before only checks the owner, because its checkpoint already identifies the directory. If
     /// its store was wiped, recording the owner would tie the store to data that the node is about to discard.
-    private func claim(_ backend: any StorageBackend, for directory: DataDirectory, hasRun: Bool, isController: Bool)
+    private func claim(
+        _ backend: any StorageBackend, for directory: DataDirectory, hasRunBefore: Bool, isController: Bool
+    )
         throws(StorageError)
     {
         let ownership = StoreOwnership(of: backend, partitions: partitions)
         do throws(StorageError) {
-            if hasRun, !isController {
+            if hasRunBefore, !isController {
                 try ownership.check(for: directory.identity, adoptsData: true)
             } else {
-                try directory.ballast.relieving { () throws(StorageError) in
-                    try ownership.claim(for: directory.identity, adoptsData: hasRun)
+                try directory.ballast.retryingOnFullDisk { () throws(StorageError) in
+                    try ownership.claim(for: directory.identity, adoptsData: hasRunBefore)
                 }
             }
         } catch {
             // These errors must not prevent a previously used directory from opening. Opening its data reveals how
             // severe the fault is.
-            guard hasRun, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
+            guard hasRunBefore, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
             logger.warning("failed to check or record the owner of the store", metadata: ["error": "\(error)"])
         }
     }
 
-    private func forgetOptions(except kept: Selection) {
+    private func removeSavedOptions(except kept: Selection) {
         do {
-            try saved.keepOnly(type: kept.type, marker: kept.marker)
+            try savedOptions.keepOnly(type: kept.type, marker: kept.marker)
         } catch {
             logger.warning("failed to remove the options of a previous backend", metadata: ["error": "\(error)"])
         }
     }
 
-    private func choice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.Choice {
+    private func changerChoice(_ selection: Selection, _ directory: DataDirectory) -> BackendChanger.Choice {
         let files = BackendRegistry.files(marker: selection.marker, in: factories)
         return BackendChanger.Choice(type: selection.type, name: selection.name, files: files) {
             path throws(StorageError) in
@@ -203,9 +213,9 @@ struct BackendSetup: Sendable {
         guard let marker = try FolderMarker.type(of: path) else { return nil }
         // RocksDB has the same marker whether it is configured as `rocksdb` or as `plugin`, but only the `plugin`
         // options hold the library's path.
-        let hasLibrary = saved.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
+        let hasLibrary = savedOptions.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
-        let leftover = choice(selection(type: type, marker: marker), directory)
+        let leftover = changerChoice(selection(type: type, marker: marker), directory)
         var files = leftover.files
         if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
             // The backend does not declare its file names, so take them from the live store, which has the same type.
@@ -215,17 +225,17 @@ struct BackendSetup: Sendable {
     }
 
     private func log(_ change: BackendChange) {
-        let what = change.isCompaction ? "compaction" : "backend change"
+        let operation = change.isCompaction ? "compaction" : "backend change"
         var metadata: Logger.Metadata = ["from": "\(change.from)", "to": "\(change.to)"]
         switch change.state {
-        case .running: logger.notice("\(what) started", metadata: metadata)
+        case .running: logger.notice("\(operation) started", metadata: metadata)
         case .finished:
             metadata["bytes_before"] = "\(change.bytesBefore)"
             metadata["bytes_after"] = "\(change.bytesAfter ?? 0)"
-            logger.notice("\(what) finished", metadata: metadata)
+            logger.notice("\(operation) finished", metadata: metadata)
         case .failed:
             metadata["error"] = "\(change.error ?? "")"
-            logger.warning("\(what) failed; no data was lost", metadata: metadata)
+            logger.warning("\(operation) failed; no data was lost", metadata: metadata)
         }
     }
 }

@@ -16,15 +16,15 @@ enum BackendTrial {
     ) throws(StorageError) {
         let trial = "\(directory)/.kv/\(name)"
         try remove(trial)
-        try files("cannot create a temporary directory to test the new backend", trial) {
+        try mappingFileErrors("cannot create a temporary directory to test the new backend", trial) {
             try FileManager.default.createDirectory(
                 atPath: trial, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
         }
         let outcome = Result { () throws(StorageError) in
             let backend = try open(trial)
-            let verdict = Result { () throws(StorageError) in try check(backend) }
+            let checkResult = Result { () throws(StorageError) in try check(backend) }
             let closing = Result { () throws(StorageError) in try backend.close() }
-            try verdict.get()
+            try checkResult.get()
             try closing.get()
         }
         let removal = Result { () throws(StorageError) in try remove(trial) }
@@ -34,13 +34,15 @@ enum BackendTrial {
 
     private static func remove(_ path: String) throws(StorageError) {
         guard FileManager.default.fileExists(atPath: path) else { return }
-        try files("cannot remove the temporary directory used to test the new backend", path) {
+        try mappingFileErrors("cannot remove the temporary directory used to test the new backend", path) {
             try FileManager.default.removeItem(atPath: path)
         }
     }
 
     /// Runs `body`, and converts a Foundation error into a `StorageError`.
-    private static func files(_ what: String, _ path: String, _ body: () throws -> Void) throws(StorageError) {
+    private static func mappingFileErrors(_ what: String, _ path: String, _ body: () throws -> Void)
+        throws(StorageError)
+    {
         do {
             try body()
         } catch {

@@ -15,7 +15,7 @@ final class BallastBackend: StorageBackend {
     var capabilities: BackendCapabilities { backend.capabilities }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        try ballast.relieving(keepingHalf: true) { () throws(StorageError) in try backend.apply(batch) }
+        try ballast.retryingOnFullDisk(keepingHalf: true) { () throws(StorageError) in try backend.apply(batch) }
         ballast.fill()
     }
 

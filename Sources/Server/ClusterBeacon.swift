@@ -16,21 +16,25 @@ final class ClusterBeacon: ControllerLink {
 
     private let base: FailoverControllerLink
     private let expectsCluster: Bool
-    private let hosted: @Sendable () -> EmbeddedController?
+    private let embeddedController: @Sendable () -> EmbeddedController?
     private let dueAt = Mutex(ContinuousClock.now)
 
     /// - Parameters:
     ///   - expectsCluster: see `ControllerSettings.expectsCluster`.
-    ///   - hosted: returns this node's embedded controller, which receives the other nodes' heartbeat copies.
-    init(_ base: FailoverControllerLink, expectsCluster: Bool, hosted: @escaping @Sendable () -> EmbeddedController?) {
+    ///   - embeddedController: returns this node's embedded controller, which receives the other nodes' heartbeat
+    ///     copies.
+    init(
+        _ base: FailoverControllerLink, expectsCluster: Bool,
+        embeddedController: @escaping @Sendable () -> EmbeddedController?
+    ) {
         self.base = base
         self.expectsCluster = expectsCluster
-        self.hosted = hosted
+        self.embeddedController = embeddedController
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         let addresses: [String] = receivers(of: heartbeat).compactMap(\.controlAddress)
-        if !addresses.isEmpty, takeTurn() {
+        if !addresses.isEmpty, claimSendSlot() {
             var copy: Heartbeat = heartbeat
             (copy.audit, copy.holdings) = (nil, nil)
             for address in addresses.shuffled().prefix(Self.maximumReceivers) {
@@ -40,10 +44,10 @@ final class ClusterBeacon: ControllerLink {
             }
         }
         var report: Heartbeat = heartbeat
-        if heartbeat.mapEpoch == 0, await hosted()?.hearsCluster == true || expectsCluster {
-            report.hearsCluster = true
+        if heartbeat.mapEpoch == 0, await embeddedController()?.hasDetectedCluster == true || expectsCluster {
+            report.hasDetectedCluster = true
         }
-        if let names = hosted()?.dropClaimants, !names.isEmpty { report.dropClaimants = names }
+        if let names = embeddedController()?.dropClaimants, !names.isEmpty { report.dropClaimants = names }
         return try await base.heartbeat(report)
     }
 
@@ -58,7 +62,7 @@ final class ClusterBeacon: ControllerLink {
         return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
     }
 
-    private func takeTurn() -> Bool {
+    private func claimSendSlot() -> Bool {
         let now = ContinuousClock.now
         return dueAt.locked { due in
             guard now >= due else { return false }

@@ -17,11 +17,11 @@ final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
     private let directory: ControllerDirectory
-    private let mayFound: Bool
+    private let mayCreateCluster: Bool
     private let settings: ControllerSettings
     let rollout: RolloutGate
     let notes: HostNotes
-    private let hosted = Mutex<EmbeddedController?>(nil)
+    private let embeddedController = Mutex<EmbeddedController?>(nil)
 
     init(cluster: ClusterConfiguration, node: NodeConfiguration, notes: HostNotes, host: (any NodeHost)?) throws {
         self.notes = notes
@@ -29,9 +29,9 @@ final class ControlPlane: Sendable {
         settings.hasNoPredecessor = host?.hasNoPredecessor ?? false
         let peers = KnownPeers(dataDirectory: node.backend.path)
         let known = try peers.controlAddresses()
-        settings.expectsCluster = peers.exist
+        settings.expectsCluster = peers.fileExists
         self.settings = settings
-        mayFound = cluster.isFounder(node)
+        mayCreateCluster = cluster.isFounder(node)
         self.cluster = cluster
         self.node = node
         // A StatefulSet restarts its pods from the last to the first. A host application may be deployed in any order.
@@ -50,10 +50,12 @@ final class ControlPlane: Sendable {
         let failover = FailoverControllerLink(directory: directory) { [self] address in
             var link = template
             link.address = address
-            if address == directory.own { link.local = hosted.locked { $0 } }
+            if address == directory.own { link.local = embeddedController.locked { $0 } }
             return link
         }
-        return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in hosted.locked { $0 } }
+        return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in
+            embeddedController.locked { $0 }
+        }
     }
 
     /// Connects to the node's system partition, and creates the embedded controller if the node has a control port.
@@ -63,14 +65,14 @@ final class ControlPlane: Sendable {
         directory.attach(host.system)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: settings, mayFound: mayFound, system: host.system,
+            name: node.name, settings: settings, mayCreateCluster: mayCreateCluster, system: host.system,
             logger: logger, transfer: host.controllerTransfer)
-        hosted.locked { $0 = controller }
+        embeddedController.locked { $0 = controller }
         let service = EmbeddedService(
             controller, directory: directory, settings: settings,
             own: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
-            unreadiness: {
+            readinessObstacle: {
                 let status = await host.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
             }, rolloutObstacle: { [rollout] in rollout.obstacle }, hostNotes: { [notes] in notes.all }, logger: logger)
@@ -85,7 +87,7 @@ final class ControlPlane: Sendable {
     }
 
     /// Persists the embedded controller's latest events. Call before the node transfers leadership.
-    func flush() async { await hosted.locked { $0 }?.flush() }
+    func flush() async { await embeddedController.locked { $0 }?.flush() }
 
     /// Runs the embedded controller and its HTTP server. The server has its own event loop, so that the console and
     /// heartbeats do not compete with the node's core.

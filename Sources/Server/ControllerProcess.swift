@@ -42,7 +42,7 @@ package struct ControllerProcess {
                 .damaged,
                 """
                 the controller's data directory is corrupt. Run `kv rejoin controller --as-new --data-dir \
-                \(Wording.shellWord(DataDirectory.place(of: configuration.backend.path)))`, restart the controller, and \
+                \(Wording.shellWord(DataDirectory.canonicalPath(of: configuration.backend.path)))`, restart the controller, and \
                 run `kv recover` to rebuild the cluster map from the nodes
                 """, cause: error.description, path: configuration.backend.path)
         }
@@ -58,7 +58,7 @@ package struct ControllerProcess {
                 path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
         DirectoryReport(directory).log(to: logger)
-        try security.access?.keepClusterTokens(inDataDirectory: directory.path)
+        try security.access?.loadClusterTokens(inDataDirectory: directory.path)
         let changer = try await StartRetry.whileFull(logger) {
             try await setup.open(in: directory, previous: previous, isController: true) {
                 backend throws(StorageError) in
@@ -70,7 +70,7 @@ package struct ControllerProcess {
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         var settings = ControllerSettings(cluster)
-        settings.expectsCluster = KnownPeers(dataDirectory: directory.path).exist
+        settings.expectsCluster = KnownPeers(dataDirectory: directory.path).fileExists
         let controller = try await StartRetry.whileFull(logger) { [settings] in
             try Controller(settings: settings, backend: BallastBackend(backend, directory.ballast), logger: logger)
         }
@@ -81,7 +81,8 @@ package struct ControllerProcess {
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
-                    async let watching: Void = Self.watch(directory.ballast, security.access, notes, for: controller)
+                    async let watching: Void = Self.reportHostHealth(
+                        directory.ballast, security.access, notes, for: controller)
                     async let sharing: Void = tokens.run()
                     await controller.run()
                     _ = await (watching, sharing)
@@ -96,7 +97,7 @@ package struct ControllerProcess {
     }
 
     /// Reports a full disk, token reload errors and host notes to the controller every second, until cancelled.
-    private static func watch(
+    private static func reportHostHealth(
         _ ballast: Ballast, _ access: AccessControl?, _ notes: HostNotes, for controller: Controller
     ) async {
         while !Task.isCancelled {
@@ -110,7 +111,7 @@ package struct ControllerProcess {
     private func makeServer(
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
-        let budget = ResourceBudget(.controller, memoryBytes: nil, isGuest: false, logger: logger)
+        let budget = ResourceBudget(.controller, memoryBytes: nil, sharesProcess: false, logger: logger)
         return cluster.controlServer(controller, on: configuration.listen, security, budget, loops, logger) {
             [logger, configuration] in
             logger.notice(

@@ -22,7 +22,7 @@ struct ControllerTokens {
             if addresses.isEmpty {
                 access.receive(await controller.exchangeTokens(access.report))
             } else {
-                let current = transport ?? Transport(Access(encryption: security.certificates?.client, token: nil))
+                let current = transport ?? Transport(Access(tlsSettings: security.certificates?.client, token: nil))
                 do {
                     access.receive(try await send(access.report, to: addresses[attempt % addresses.count], current))
                     transport = current

@@ -6,7 +6,7 @@ struct CorruptData: Error {
 
     /// Runs a step of a node's startup.
     /// - Throws: `CorruptData` in place of a `.damaged` storage error; any other error from `step`.
-    static func naming<Result>(_ step: () async throws -> Result) async throws -> Result {
+    static func wrappingErrors<Result>(_ step: () async throws -> Result) async throws -> Result {
         do {
             return try await step()
         } catch let error as StorageError where error.code == .damaged {

@@ -33,14 +33,14 @@ struct CorruptionRecovery {
     /// node has acknowledged.
     private var canRebuild: Bool {
         peers.cluster.policy.write > 1
-            && (peers.cluster.nodes.count > 1 || KnownPeers(dataDirectory: peers.configuration.backend.path).exist)
+            && (peers.cluster.nodes.count > 1 || KnownPeers(dataDirectory: peers.configuration.backend.path).fileExists)
     }
 
     /// How long to wait for the other replicas: 30 seconds by default, which lets nodes that were restarted together
     /// catch up.
     private var timeout: Duration { peers.cluster.failAfter * 10 }
 
-    private func earlierFinding() throws(StorageError) -> String? {
+    private func previouslyFoundCorruption() throws(StorageError) -> String? {
         guard canRebuild else { return nil }
         if let reason = try marker.reason() { return reason }
         return try marker.crashes() > 0 ? "it crashed during a write" : nil
@@ -50,19 +50,19 @@ struct CorruptionRecovery {
     /// opening may no longer work. Waits only briefly, because the peers may need this node.
     /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
     func resume() async throws {
-        guard let reason = try earlierFinding() else { return }
-        logFinding(reason)
+        guard let reason = try previouslyFoundCorruption() else { return }
+        logCorruption(reason)
         if try await peers.otherReplicasAreComplete(within: peers.cluster.failAfter) { throw Rebuild(reason: reason) }
     }
 
     func monitor(_ backend: any StorageBackend) throws(StorageError) -> MonitoredBackend {
-        try MonitoredBackend(backend, marker: marker, finding: earlierFinding())
+        try MonitoredBackend(backend, marker: marker, corruptionReason: previouslyFoundCorruption())
     }
 
     /// Quarantines data that is too corrupt for the node to start.
     /// - Throws: the corruption error if the peers need the data or it cannot be moved; `CancellationError`.
-    func giveUp(_ corruption: CorruptData) async throws {
-        logFinding(corruption.error.description)
+    func quarantineAtStartup(_ corruption: CorruptData) async throws {
+        logCorruption(corruption.error.description)
         guard canRebuild, try await peers.otherReplicasAreComplete(within: timeout) else { throw corruption.error }
         do throws(StorageError) {
             try quarantine.moveData(reason: corruption.error.description)
@@ -95,7 +95,7 @@ struct CorruptionRecovery {
         watching.cancel()
         // Ignore the node's error before a rebuild. The final flush to a corrupt backend usually fails.
         if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
-        if canRebuild, let reason = backend.finding { quarantine.record(reason) }
+        if canRebuild, let reason = backend.corruptionReason { quarantine.record(reason) }
         try outcome.get()
         // A clean stop has flushed the whole journal, including the writes during which the process had crashed.
         try marker.resetCrashes()
@@ -106,8 +106,8 @@ struct CorruptionRecovery {
     private func awaitRebuild(of backend: MonitoredBackend) async throws -> String? {
         while true {
             try await Task.sleep(for: Self.pollInterval)
-            guard let reason = backend.finding else { continue }
-            logFinding(reason)
+            guard let reason = backend.corruptionReason else { continue }
+            logCorruption(reason)
             guard canRebuild else { return nil }
             quarantine.record(reason)
             while try await !peers.otherReplicasAreComplete(within: timeout) {}
@@ -115,7 +115,7 @@ struct CorruptionRecovery {
         }
     }
 
-    private func logFinding(_ reason: String) {
+    private func logCorruption(_ reason: String) {
         let consequence =
             canRebuild
             ? "the node rebuilds it once the other replicas are complete"

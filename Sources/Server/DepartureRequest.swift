@@ -12,7 +12,7 @@ package final class DepartureRequest: HeartbeatContributor {
 
         /// Whether heartbeats carry the request. They stop after a rejection, because another heartbeat could start a
         /// drain that the caller believes was rejected.
-        var isAsking: Bool { callers > 0 && progress.state == .draining }
+        var isRequesting: Bool { callers > 0 && progress.state == .draining }
     }
 
     private let state = Mutex(State())
@@ -34,7 +34,7 @@ package final class DepartureRequest: HeartbeatContributor {
     package func end() { state.locked { $0.callers -= 1 } }
 
     func fill(_ heartbeat: inout Heartbeat) {
-        if state.locked({ $0.isAsking }) { heartbeat.isLeaving = true }
+        if state.locked({ $0.isRequesting }) { heartbeat.isLeaving = true }
     }
 
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
@@ -43,6 +43,6 @@ package final class DepartureRequest: HeartbeatContributor {
             reply.verdict == .refused
             ? "the controller rejects this node: \(reply.reason)"
             : "the controller has not accepted the request; one before release 0.5.0 needs `kv remove`"
-        state.locked { if $0.isAsking { $0.progress = reply.departure ?? Departure(.draining, ignored) } }
+        state.locked { if $0.isRequesting { $0.progress = reply.departure ?? Departure(.draining, ignored) } }
     }
 }

@@ -17,9 +17,9 @@ package struct DirectoryReport {
 
     /// Examines a data directory before any process has opened it.
     init(path: String) {
-        self.path = DataDirectory.place(of: path)
+        self.path = DataDirectory.canonicalPath(of: path)
         do {
-            isNew = try DataDirectory.occupant(of: path) == nil
+            isNew = try DataDirectory.storedBackendType(of: path) == nil
         } catch {
             // The directory is not empty. The process that opens it will report any problem.
             isNew = false
@@ -39,8 +39,8 @@ package struct DirectoryReport {
     /// The lines that `kv up` prints about a cluster's data directories before it starts anything.
     package static func lines(of cluster: ClusterConfiguration) -> [String] {
         let controller = cluster.controller.map { [("controller", $0.backend)] } ?? []
-        let places = controller + cluster.nodes.map { ($0.name, $0.backend) }
-        let reports = places.map { ($0.0, DirectoryReport(path: $0.1.path)) }
+        let backends = controller + cluster.nodes.map { ($0.name, $0.backend) }
+        let reports = backends.map { ($0.0, DirectoryReport(path: $0.1.path)) }
         let lines = reports.map { "  \($0): \($1.path) (\($1.state))" }
         guard reports.allSatisfy({ $1.isNew }) else { return lines }
         // The absolute path reveals a start from the wrong working directory.

@@ -34,8 +34,8 @@ struct EnrollmentReport: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
         do {
             if heartbeat.mapEpoch > 0 {
-                try clusterID.note(heartbeat.cluster)
-                try nodeName.note(heartbeat.name)
+                try clusterID.saveIfChanged(heartbeat.cluster)
+                try nodeName.saveIfChanged(heartbeat.name)
             }
         } catch {
             logger.warning("failed to save the cluster ID or the node's name", metadata: ["error": "\(error)"])
@@ -60,7 +60,7 @@ struct EnrollmentReport: HeartbeatContributor {
         if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.confirm(batch) }
         do {
-            if let map = reply.map { try peers.note(map, configured: configured.nodes) }
+            if let map = reply.map { try peers.saveIfChanged(map, configured: configured.nodes) }
         } catch {
             logger.warning("failed to save the peers' addresses", metadata: ["error": "\(error)"])
         }

@@ -27,7 +27,7 @@ struct FailoverControllerLink: ControllerLink {
             var search = Search(directory)
             var due = search.begin()
             group.addTask { try await Self.nextTick() }
-            while !search.isOver {
+            while !search.isFinished {
                 for address in due { group.addTask { await send(heartbeat, to: address) } }
                 switch try await group.next() {
                 case .finished(let address, .success(let reply)) where !isForeign(reply):
@@ -79,7 +79,7 @@ struct FailoverControllerLink: ControllerLink {
 
         init(_ directory: ControllerDirectory) { self.directory = directory }
 
-        var isOver: Bool { pending.isEmpty || ticks > lastTick }
+        var isFinished: Bool { pending.isEmpty || ticks > lastTick }
 
         mutating func begin() -> Set<String> { start(directory.current.map { [$0] } ?? alternatives) }
 

@@ -33,15 +33,15 @@ struct HTTPControllerLink: ControllerLink {
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
     /// error. The client has its own event loop, so that heartbeats can report that the node's core is blocked.
-    static func withClient(_ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void) async throws {
-        try await ServerProcess.withLoops(1) { try await withClient($0, encryption, body) }
+    static func withClient(_ tlsSettings: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void) async throws {
+        try await ServerProcess.withLoops(1) { try await withClient($0, tlsSettings, body) }
     }
 
     private static func withClient(
-        _ group: any EventLoopGroup, _ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void
+        _ group: any EventLoopGroup, _ tlsSettings: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void
     ) async throws {
         let client = ConnectionSettings(connectTimeout: .seconds(1), readTimeout: timeout, connectionsPerHost: 8)
-            .makeClient(on: group, tls: encryption)
+            .makeClient(on: group, tls: tlsSettings)
         do {
             try await body(client)
         } catch {
@@ -112,9 +112,9 @@ struct ControllerLinkError: Error, CustomStringConvertible {
     /// Describes `error` for an operator. The HTTP library's own descriptions are meant for its developers.
     static func reason(of error: any Error) -> String {
         if error is NIOTooManyBytesError { return "the response exceeds the maximum size of a cluster map" }
-        let silence = TransportFailure(error)
-        return silence.isUntrusted
+        let failure = TransportFailure(error)
+        return failure.isUntrusted
             ? "the TLS handshake failed; check that the cluster CA signed the certificates of both processes"
-            : silence.reason
+            : failure.reason
     }
 }

@@ -38,9 +38,9 @@ struct ContributingLink: ControllerLink {
 extension MonitoredBackend: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
         if let report = heartbeat.corruption { note(report) }
-        guard let finding else { return }
-        let reported = heartbeat.health.reasons.first { $0.hasSuffix(finding) }
-        let message = reported ?? "the backend is corrupt: \(finding)"
+        guard let corruptionReason else { return }
+        let reported = heartbeat.health.reasons.first { $0.hasSuffix(corruptionReason) }
+        let message = reported ?? "the backend is corrupt: \(corruptionReason)"
         if reported == nil { heartbeat.health.reasons.append(message) }
         heartbeat.conditions = (heartbeat.conditions ?? []) + [NodeCondition(.backendCorrupt, message)]
     }
@@ -67,7 +67,7 @@ struct CredentialReport: HeartbeatContributor {
 
     func fill(_ heartbeat: inout Heartbeat) {
         heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
-        heartbeat.authorityEnd = certificates.map { UInt64(max(0, $0.authorityEnd.timeIntervalSince1970)) }
+        heartbeat.caExpiry = certificates.map { UInt64(max(0, $0.caExpiry.timeIntervalSince1970)) }
         if let error = access?.reloadError {
             heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
         }

@@ -38,8 +38,11 @@ struct HostNotes: HeartbeatContributor {
     }
 
     private var addressNote: String? {
-        guard let missing = certificates?.missing(advertisedHosts), !missing.isEmpty else { return nil }
-        return "has a certificate that is not valid for \(missing.joined(separator: ", ")), so clients cannot connect "
+        guard let uncoveredHosts = certificates?.uncoveredHosts(advertisedHosts), !uncoveredHosts.isEmpty else {
+            return nil
+        }
+        return
+            "has a certificate that is not valid for \(uncoveredHosts.joined(separator: ", ")), so clients cannot connect "
             + "there. Run kv security init --renew, and copy the new files to its machine"
     }
 

@@ -21,7 +21,7 @@ package final class KnownPeers: Sendable {
         saved = Mutex(FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) })
     }
 
-    var exist: Bool { saved.locked { $0 != nil } }
+    var fileExists: Bool { saved.locked { $0 != nil } }
 
     /// The control addresses from the latest map, or else from the time of joining.
     func controlAddresses() throws(StorageError) -> [String] {
@@ -32,7 +32,7 @@ package final class KnownPeers: Sendable {
     }
 
     /// Saves the map's control addresses if they have changed and the map has nodes that are not in `configured`.
-    func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
+    func saveIfChanged(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
         try save(map.controllerAddresses)
     }

@@ -18,9 +18,9 @@ final class LogWriter: Sendable {
     /// The buffer's capacity in bytes. The batch that the thread is writing can be as large again.
     private static let capacity = 4 << 20
     /// The total time that all callers may spend waiting in each `period`.
-    private static let allowance = Duration.milliseconds(100)
+    private static let waitBudget = Duration.milliseconds(100)
     private static let period = Duration.seconds(2)
-    private static let exitMilliseconds = 1_000
+    private static let exitTimeoutMilliseconds = 1_000
 
     private struct State {
         var buffer = LogBuffer(capacity: LogWriter.capacity)
@@ -37,13 +37,13 @@ final class LogWriter: Sendable {
 
         var isIdle: Bool { buffer.isEmpty && finished == taken }
 
-        mutating func lose(_ lines: Int) {
+        mutating func recordLoss(_ lines: Int) {
             if lines > 0 { loss = Loss(lines: (loss?.lines ?? 0) + lines, latest: .now) }
         }
 
-        mutating func patience(at now: ContinuousClock.Instant) -> Duration {
+        mutating func remainingWait(at now: ContinuousClock.Instant) -> Duration {
             if now >= periodEnd { (waited, periodEnd) = (.zero, now + LogWriter.period) }
-            return isBehind ? .zero : LogWriter.allowance - waited
+            return isBehind ? .zero : LogWriter.waitBudget - waited
         }
     }
 
@@ -55,15 +55,17 @@ final class LogWriter: Sendable {
     /// - Parameter format: the line's format, which is also used for the line that reports a loss.
     func write(_ line: [UInt8], isAudit: Bool, format: LogConfiguration.Format) {
         let began = ContinuousClock.now
-        let (batch, patience): (Int, Duration) = state.update { state in
+        let (batch, remainingWait): (Int, Duration) = state.update { state in
             if !state.hasThread { state.hasThread = startThread() }
             state.format = format
             let dropped: Int = state.buffer.append(line, isAudit: isAudit)
-            state.lose(dropped)
-            return (state.taken + 1, state.patience(at: began))
+            state.recordLoss(dropped)
+            return (state.taken + 1, state.remainingWait(at: began))
         }
-        guard patience > .zero else { return }
-        let isWritten: Bool? = state.wait(milliseconds: patience.milliseconds) { $0.finished >= batch ? true : nil }
+        guard remainingWait > .zero else { return }
+        let isWritten: Bool? = state.wait(milliseconds: remainingWait.milliseconds) {
+            $0.finished >= batch ? true : nil
+        }
         state.look { state in
             state.waited += .now - began
             if isWritten == nil, !state.isIdle { state.isBehind = true }
@@ -77,7 +79,7 @@ final class LogWriter: Sendable {
         return true
     }
 
-    private func flush() { _ = state.wait(milliseconds: Self.exitMilliseconds) { $0.isIdle ? true : nil } }
+    private func flush() { _ = state.wait(milliseconds: Self.exitTimeoutMilliseconds) { $0.isIdle ? true : nil } }
 
     private func run() {
         var reported = 0
@@ -90,7 +92,7 @@ final class LogWriter: Sendable {
             // Each line is one write, so that the lines of processes that share a pipe do not interleave.
             let failed: Int = lines.count { !Terminal.writeAll($0, to: STDERR_FILENO) }
             let (lost, format): (Int, LogConfiguration.Format) = state.look { state in
-                state.lose(failed)
+                state.recordLoss(failed)
                 return (state.loss?.lines ?? 0, state.format)
             }
             if lost > reported, report(lost - reported, in: format) { reported = lost }

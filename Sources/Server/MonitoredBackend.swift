@@ -14,31 +14,33 @@ final class MonitoredBackend: StorageBackend {
     private let backend: any StorageBackend
     private let crashesPath: String
     private let rejectsWrites: Bool
-    private let firstFinding: Mutex<String?>
+    private let firstCorruptionReason: Mutex<String?>
     private let quarantines = Mutex(QuarantineHistory())
 
-    /// - Parameter finding: the corruption that an earlier process found, if any.
-    init(_ backend: any StorageBackend, marker: CorruptionMarker, finding: String?) throws(StorageError) {
+    /// - Parameter corruptionReason: the corruption that an earlier process found, if any.
+    init(_ backend: any StorageBackend, marker: CorruptionMarker, corruptionReason: String?) throws(StorageError) {
         let crashes = try marker.crashes()
         self.backend = backend
         crashesPath = marker.crashesPath
         rejectsWrites = crashes >= Self.maximumCrashes
-        firstFinding = Mutex(finding)
+        firstCorruptionReason = Mutex(corruptionReason)
     }
 
     /// Why the backend is considered corrupt; `nil` if it is not.
-    var finding: String? { firstFinding.locked { $0 } }
+    var corruptionReason: String? { firstCorruptionReason.locked { $0 } }
 
     func note(_ report: CorruptionReport) {
         guard let partition = quarantines.locked({ $0.recurring(in: report) }) else { return }
-        firstFinding.locked { $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times" }
+        firstCorruptionReason.locked {
+            $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times"
+        }
     }
 
     private func monitoring<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         do throws(StorageError) {
             return try body()
         } catch {
-            if error.code == .damaged { firstFinding.locked { $0 = $0 ?? error.description } }
+            if error.code == .damaged { firstCorruptionReason.locked { $0 = $0 ?? error.description } }
             throw error
         }
     }

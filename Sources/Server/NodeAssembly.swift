@@ -54,7 +54,7 @@ package struct NodeAssembly: Service {
         self.arguments = arguments
         budget = ResourceBudget(
             MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
-            isGuest: owner.host != nil, logger: logger)
+            sharesProcess: owner.host != nil, logger: logger)
     }
 
     // MARK: Lifecycle
@@ -83,7 +83,7 @@ package struct NodeAssembly: Service {
                     metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])
             } catch let corruption as CorruptData {
                 owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, corruption.error.description))
-                try await blocking { try await recovery.giveUp(corruption) }
+                try await blocking { try await recovery.quarantineAtStartup(corruption) }
             } catch let rebuild as CorruptionRecovery.Rebuild {
                 owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
                 try await blocking { try recovery.quarantine.moveData(reason: rebuild.reason) }
@@ -101,15 +101,15 @@ package struct NodeAssembly: Service {
         let setup = replacement.setup
         let previous = try await blocking { try setup.previousBackend() }
         if previous == nil { try await blocking { try await replacement.prepare() } }
-        let directory = try await opening {
+        let directory = try await runOpenStep {
             try DataDirectory(
                 path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
         DirectoryReport(directory).log(to: logger)
         defer { directory.release() }
-        try replacement.security.access?.keepClusterTokens(inDataDirectory: directory.path)
+        try replacement.security.access?.loadClusterTokens(inDataDirectory: directory.path)
         try await recovery.resume()
-        let changer = try await opening {
+        let changer = try await runOpenStep {
             try await setup.open(in: directory, previous: previous, reserveBytes: configuration.limits.diskReserveBytes)
             {
                 [cluster] backend throws(StorageError) in
@@ -117,7 +117,7 @@ package struct NodeAssembly: Service {
             }
         }
         defer { close(changer) }
-        let backend = try await opening { try recovery.monitor(changer.backend) }
+        let backend = try await runOpenStep { try recovery.monitor(changer.backend) }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         try await body(OpenData(directory: directory, backend: backend, changer: changer))
     }
@@ -131,8 +131,8 @@ package struct NodeAssembly: Service {
     }
 
     /// Runs a step that opens the node's data. Retries while the disk is full, and reports corruption as `CorruptData`.
-    private func opening<Result>(_ step: () async throws -> Result) async throws -> Result {
-        try await CorruptData.naming {
+    private func runOpenStep<Result>(_ step: () async throws -> Result) async throws -> Result {
+        try await CorruptData.wrappingErrors {
             try await StartRetry.whileFull(logger) { error in
                 owner.host?.startIsDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
             } _: {
@@ -163,8 +163,8 @@ package struct NodeAssembly: Service {
     /// has its own loops, so that it does not compete with the node's core.
     private var httpThreads: Int {
         if let configured = configuration.httpThreads { return configured }
-        let processors = System.coreCount
-        return processors < 8 ? 0 : min(processors / 4, 8)
+        let cpuCount = System.coreCount
+        return cpuCount < 8 ? 0 : min(cpuCount / 4, 8)
     }
 
     // MARK: The replication core
@@ -176,7 +176,7 @@ package struct NodeAssembly: Service {
             let control = try ControlPlane(
                 cluster: cluster, node: configuration, notes: try await blocking { hostNotes(security) },
                 host: owner.host)
-            let node = try await opening {
+            let node = try await runOpenStep {
                 try makeNode(data, controller: controllerLink(data, security, control, client), security, loops.core)
             }
             do {
@@ -298,7 +298,7 @@ package struct NodeAssembly: Service {
         // operations to it.
         var listeners: [any Service] = [http] + redis.listeners
         listeners += control.attach(node, security: security, budget: budget, logger: logger)
-        let checks = HostChecks(corruption: { backend.finding }, rolloutObstacle: { control.rollout.obstacle })
+        let checks = HostChecks(corruption: { backend.corruptionReason }, rolloutObstacle: { control.rollout.obstacle })
         if let host = owner.host { listeners.append(host.listener(for: service, checks: checks)) }
         let leave: @Sendable () async -> Void = {
             http.windDown()

@@ -18,7 +18,7 @@ struct PreShutdownService: Service {
 enum SecondSignal {
     /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
     /// process group, and `kv up` signals the process too.
-    private static let sameStop = Duration.milliseconds(250)
+    private static let debounceInterval = Duration.milliseconds(250)
 
     /// Exits the process on the second signal. Returns when the task is cancelled.
     static func watch(_ logger: Logger) async {
@@ -28,7 +28,7 @@ enum SecondSignal {
                 first = .now
                 continue
             }
-            guard ContinuousClock.now - first >= sameStop else { continue }
+            guard ContinuousClock.now - first >= debounceInterval else { continue }
             logger.warning("second signal received, exiting immediately", metadata: ["signal": "\(signal)"])
             _exit(128 + signal.rawValue)
         }

@@ -50,22 +50,24 @@ package struct LogLine {
         for (name, value) in fields {
             let isPlain =
                 !value.isEmpty && value.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F && $0 != UInt8(ascii: "\"") }
-            line += " \(name)=" + Terminal.printable(isPlain ? value : Self.enclosed(value))
+            line += " \(name)=" + Terminal.printable(isPlain ? value : Self.quotedForText(value))
         }
         return line
     }
 
     /// Quotes and escapes a value. Iterates over Unicode scalars, because a quote can combine with the following scalar
     /// into one `Character`.
-    private static func enclosed(_ value: String) -> String {
+    private static func quotedForText(_ value: String) -> String {
         "\"" + value.unicodeScalars.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : String($0) }.joined() + "\""
     }
 
     /// One JSON object: `time`, `level`, `message`, then the fields.
     var json: String {
-        var members = [("time", time), ("level", level.rawValue), ("message", message)]
-        for (name, value) in fields where !members.contains(where: { $0.0 == name }) { members.append((name, value)) }
-        return "{" + members.map { "\(LogLine.quoted($0)):\(LogLine.quoted($1))" }.joined(separator: ",") + "}"
+        var jsonFields = [("time", time), ("level", level.rawValue), ("message", message)]
+        for (name, value) in fields where !jsonFields.contains(where: { $0.0 == name }) {
+            jsonFields.append((name, value))
+        }
+        return "{" + jsonFields.map { "\(LogLine.quoted($0)):\(LogLine.quoted($1))" }.joined(separator: ",") + "}"
     }
 
     private static func quoted(_ text: String) -> String {

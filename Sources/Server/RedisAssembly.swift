@@ -47,8 +47,8 @@ struct RedisAssembly {
         let shared = ListenerMetrics(maximumConnections: budget.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
         // Until the upgrade is finished, a restore may reach nodes that accept only `max_value_bytes`.
-        let olderBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
-        let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : olderBytes }
+        let legacyValueBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
+        let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes }
         listeners = configuration.redis.map { redis in
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,

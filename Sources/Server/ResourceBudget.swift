@@ -7,32 +7,33 @@ import Logging
 struct ResourceBudget: Sendable {
     /// The divisors that an embedded node applies to the machine's memory and open file limit, because its host
     /// application and other nodes need the rest. With the usual limit of 1,024 files, a port still has more
-    /// connections than `fewestStreams`.
-    private static let guestDivisors = (memory: 4, files: 2)
-    private static let wantedConnections = 4_096
-    private static let wantedRedisConnections = 16_384
+    /// connections than `minimumStreams`.
+    private static let sharedProcessDivisors = (memory: 4, files: 2)
+    private static let preferredConnections = 4_096
+    private static let preferredRedisConnections = 16_384
     /// The number of file descriptors reserved for the backend, the journal and the peer links.
     private static let internalFiles = 512
     /// The lower bound of a stream limit that is reduced to fit the machine.
-    private static let fewestStreams: Int = 128
+    private static let minimumStreams: Int = 128
     /// The largest `max_streams` that is used as configured. Larger values are reduced to fit the machine.
-    private static let literalStreams: Int = 4_096
+    private static let maximumUnadjustedStreams: Int = 4_096
     /// The machine memory required per allowed watch. It is over four times what a watch uses without TLS
     /// (docs/performance.md), so that most memory remains for other work.
     private static let machineBytesPerWatch: Int = 256 << 10
 
     let memory: MemoryPlan
     private let files: Int
-    private let isGuest: Bool
+    private let sharesProcess: Bool
     private let demand: MemoryPlan.Demand
     private let machineBytes: Int?
 
     /// Derives the budget from this machine's resources. Too little memory only causes a warning, because the budget is
     /// a ceiling that most workloads never reach.
     /// - Parameter memoryBytes: `limits.memory_bytes`.
-    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, logger: Logger) {
+    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, sharesProcess: Bool, logger: Logger) {
         let machine = MachineMemory.bytes
-        self.init(demand, memoryBytes: memoryBytes, isGuest: isGuest, machine: (machine, ProcessLimits.openFiles))
+        self.init(
+            demand, memoryBytes: memoryBytes, sharesProcess: sharesProcess, machine: (machine, ProcessLimits.openFiles))
         guard let machine, memory.totalBytes > machine else { return }
         logger.warning(
             """
@@ -41,22 +42,22 @@ struct ResourceBudget: Sendable {
             """, metadata: ["budget_bytes": "\(memory.totalBytes)", "available_bytes": "\(machine)"])
     }
 
-    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, machine: (bytes: Int?, files: Int)) {
-        let divisors = isGuest ? Self.guestDivisors : (memory: 1, files: 1)
+    init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, sharesProcess: Bool, machine: (bytes: Int?, files: Int)) {
+        let divisors = sharesProcess ? Self.sharedProcessDivisors : (memory: 1, files: 1)
         self.demand = demand
         machineBytes = machine.bytes.map { $0 / divisors.memory }
         memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machineBytes)
         files = machine.files / divisors.files
-        self.isGuest = isGuest
+        self.sharesProcess = sharesProcess
     }
 
     /// The connection limit of one HTTP port. Additional connections wait until a connection closes. Without the limit,
     /// the server could run out of file descriptors, and then could not serve any client.
-    var connections: Int { min(Self.wantedConnections, max(files / 2, files - Self.internalFiles)) }
+    var connections: Int { min(Self.preferredConnections, max(files / 2, files - Self.internalFiles)) }
 
     /// The connection limit of all Redis listeners together, taken from the file descriptors that HTTP does not need.
     var redisConnections: Int {
-        min(Self.wantedRedisConnections, max(files / 4, files - Self.wantedConnections - Self.internalFiles))
+        min(Self.preferredRedisConnections, max(files / 4, files - Self.preferredConnections - Self.internalFiles))
     }
 
     /// The file descriptors that no listener needs for its ordinary connections.
@@ -68,25 +69,27 @@ struct ResourceBudget: Sendable {
 
     /// A node's watch limit. Watches get the spare file descriptors, and at most a quarter of the ordinary connections.
     func watches(configured: Int) -> Int {
-        guard configured > Self.literalStreams else { return configured }
+        guard configured > Self.maximumUnadjustedStreams else { return configured }
         let fitting: Int = min(spareFiles + connections / 4, (machineBytes ?? .max) / Self.machineBytesPerWatch)
-        return min(configured, max(Self.fewestStreams, fitting))
+        return min(configured, max(Self.minimumStreams, fitting))
     }
 
     /// A controller's stream limit, derived from each node's `max_streams`. A forwarded watch uses two file
     /// descriptors.
     func forwardedStreams(configured: [Int]) -> Int {
-        let promised: Int = configured.reduce(0) { $0 + ($1 > Self.literalStreams ? Self.fewestStreams : $1) }
-        return max(promised, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
+        let guaranteed: Int = configured.reduce(0) {
+            $0 + ($1 > Self.maximumUnadjustedStreams ? Self.minimumStreams : $1)
+        }
+        return max(guaranteed, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
     }
 
     /// - Parameter watches: the port gets this many additional connections, as far as file descriptors are available.
     func httpLimits(keepAlive: Duration, watches: Int = 0, logger: Logger) -> HTTPServerLimits {
-        if connections < Self.wantedConnections {
+        if connections < Self.preferredConnections {
             // Most host applications keep the usual limit of 1,024 files, and their in-process calls need no
             // connection.
             logger.log(
-                level: isGuest ? .info : .warning,
+                level: sharesProcess ? .info : .warning,
                 """
                 low open file limit: clients beyond the connection limit must wait; raise the limit (ulimit -n, \
                 LimitNOFILE)

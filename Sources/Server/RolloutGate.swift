@@ -16,12 +16,12 @@ final class RolloutGate: HeartbeatContributor {
     private let rollout: Rollout
     /// How long the controller must report no obstacle before the gate opens. The other nodes' reports may predate this
     /// process, so every node needs time to report again.
-    private let confirmation: Duration
+    private let confirmationPeriod: Duration
     private let state: Mutex<State> = Mutex(State())
 
     init(next: String?, heartbeat: Duration) {
         rollout = Rollout(next: next)
-        confirmation = heartbeat * 2
+        confirmationPeriod = heartbeat * 2
     }
 
     /// Why the gate is closed; `nil` once it is open.
@@ -49,7 +49,7 @@ final class RolloutGate: HeartbeatContributor {
             }
             let since: ContinuousClock.Instant = state.clearSince ?? now
             state = State(obstacle: "waiting for the other nodes to confirm this node's replicas", clearSince: since)
-            if now >= since + confirmation { state = State(openFor: reply.node) }
+            if now >= since + confirmationPeriod { state = State(openFor: reply.node) }
         }
     }
 }

@@ -12,7 +12,9 @@ package struct SavedBackendOptions {
 
     private let path: String
 
-    package init(dataDirectory: String) { path = "\(DataDirectory.place(of: dataDirectory))/.kv/backend-options.json" }
+    package init(dataDirectory: String) {
+        path = "\(DataDirectory.canonicalPath(of: dataDirectory))/.kv/backend-options.json"
+    }
 
     /// Returns a backend's saved options, which are empty if none were saved. An unreadable file is treated as missing:
     /// a backend that needs its options then fails to load, and the node resyncs from its peers instead.

@@ -6,7 +6,7 @@ import Synchronization
 /// A copy of a part of the node's identity that is readable while the backend is closed, corrupt or being replaced.
 package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
     private let path: String
-    private let noted = Mutex<Value?>(nil)
+    private let lastValue = Mutex<Value?>(nil)
 
     package init(clusterIDIn dataDirectory: String) where Value == UInt64 { path = "\(dataDirectory)/.kv/cluster-id" }
     package init(nodeNameIn dataDirectory: String) where Value == String { path = "\(dataDirectory)/.kv/node-name" }
@@ -20,9 +20,9 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
 
     /// Saves the value. Accesses the disk once per distinct value, so that a full or slow disk does not delay every
     /// heartbeat.
-    func note(_ value: Value) throws(StorageError) {
-        guard noted.locked({ $0 }) != value else { return }
-        noted.locked { $0 = value }
+    func saveIfChanged(_ value: Value) throws(StorageError) {
+        guard lastValue.locked({ $0 }) != value else { return }
+        lastValue.locked { $0 = value }
         if read() != value { try FileReplacement.write(Array(Self.text(value).utf8), to: path) }
     }
 

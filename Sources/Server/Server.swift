@@ -42,8 +42,8 @@ public struct Server: Sendable {
         let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
         let all = standard + factories.map { FolderMarker.guarding($0) }
         let types = all.map(\.type)
-        if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
-            throw Failure(description: "two backends are registered with the type \"\(twice)\"")
+        if let duplicate = types.first(where: { type in types.count { $0 == type } > 1 }) {
+            throw Failure(description: "two backends are registered with the type \"\(duplicate)\"")
         }
         return all
     }

@@ -61,7 +61,7 @@ struct KV: AsyncParsableCommand {
         if let help = Overview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
         var running: (any ParsableCommand.Type)?
         do {
-            var command = try Invocation.parse(ParentWatch.startIfAsked(Array(RawArguments.all.dropFirst())))
+            var command = try Invocation.parse(ParentWatch.startIfRequested(Array(RawArguments.all.dropFirst())))
             running = type(of: command)
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {

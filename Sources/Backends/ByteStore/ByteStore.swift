@@ -80,7 +80,7 @@ extension ByteStore {
             RecordAdapter(
                 try definition.open(context), ByteStoreDefinition.capabilities, context,
                 violation: "the backend \(definition.type.name) violates the contract of ByteStore")
-        }.owning(.named([name]))
+        }.withFiles(.named([name]))
     }
 }
 

@@ -30,9 +30,9 @@ final class OrderedStore: RawStore {
 
     // MARK: Reading
 
-    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         do {
-            try StoredKey.with(place, key) { try store.read($0, found: found) }
+            try StoredKey.with(mapID, key) { try store.read($0, found: found) }
         } catch {
             throw directory.failure("a lookup failed", error)
         }
@@ -40,10 +40,10 @@ final class OrderedStore: RawStore {
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
         guard range.prefix.count <= Key.maximumLength else { return }
-        let place = RawMapID(isMetadata: false, partition: range.partition)
+        let mapID = RawMapID(isMetadata: false, partition: range.partition)
         let start = StoredKey.compare(range.after, range.prefix) > 0 ? range.after : range.prefix
-        try scan(from: StoredKey.bytes(place, start), prefix: StoredKey.bytes(place, range.prefix)) { stored, value in
-            let key = Bytes(rebasing: stored[StoredKey.placeLength...])
+        try scan(from: StoredKey.bytes(mapID, start), prefix: StoredKey.bytes(mapID, range.prefix)) { stored, value in
+            let key = Bytes(rebasing: stored[StoredKey.mapPrefixLength...])
             return StoredKey.compare(key, range.after) == 0 || visit(key, value)
         }
     }
@@ -75,9 +75,9 @@ final class OrderedStore: RawStore {
                 }
             }
         }
-        for case (let index, .write(let place, let key, let value)) in batch.enumerated()
-        where index > lastWipes[place.partition] ?? -1 {
-            StoredKey.with(place, key) { changes.add($0, value) }
+        for case (let index, .write(let mapID, let key, let value)) in batch.enumerated()
+        where index > lastWipes[mapID.partition] ?? -1 {
+            StoredKey.with(mapID, key) { changes.add($0, value) }
         }
         do {
             try changes.withSorted(write)

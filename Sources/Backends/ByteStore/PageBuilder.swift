@@ -10,14 +10,14 @@ struct PageBuilder {
     private(set) var violation: String?
 
     private let request: ScanRequest
-    private let longest: Int
+    private let maximumRecordLength: Int
     private var bytes = 0
     private var last: Key?
 
-    /// - Parameter longest: the length of the longest possible record, with its header.
-    init(_ request: ScanRequest, longest: Int) {
+    /// - Parameter maximumRecordLength: the length of the longest possible record, with its header.
+    init(_ request: ScanRequest, maximumRecordLength: Int) {
         self.request = request
-        self.longest = longest
+        self.maximumRecordLength = maximumRecordLength
         last = request.after
         page.entries.reserveCapacity(min(max(request.limit, 1), 1024))
     }
@@ -36,8 +36,8 @@ struct PageBuilder {
         }
         let record =
             request.values
-            ? StoredEncoding.record(value, of: key, longest: longest)
-            : StoredEncoding.header(value, longest: longest)?.record(value: [])
+            ? StoredEncoding.record(value, of: key, maximumRecordLength: maximumRecordLength)
+            : StoredEncoding.header(value, maximumRecordLength: maximumRecordLength)?.record(value: [])
         bytes += record?.value?.count ?? 0
         last = key
         page.entries.append(ScanPage.Entry(key: key, record: record))

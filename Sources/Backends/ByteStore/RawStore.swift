@@ -7,7 +7,7 @@ package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
     /// - Parameter maximumBytes: how much of the value is needed; 0 for all of it.
-    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
+    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
     func apply(_ batch: [RawOperation]) throws(StorageError)

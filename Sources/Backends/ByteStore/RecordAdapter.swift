@@ -16,7 +16,7 @@ package final class RecordAdapter: StorageBackend {
     private let longestRecord: Int
     private let violation: String
     /// Serializes batches, because the contract promises the store one batch at a time.
-    private let writing = Mutex(())
+    private let writeLock = Mutex(())
 
     /// - Parameter violation: the prefix of the error message for a result that the store's contract does not allow.
     package init(
@@ -40,13 +40,13 @@ package final class RecordAdapter: StorageBackend {
 
     package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try lookUp(key.bytes, in: RawMapID(records: partition)) {
-            StoredEncoding.record($0, of: key, longest: longestRecord)
+            StoredEncoding.record($0, of: key, maximumRecordLength: longestRecord)
         }
     }
 
     package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         try lookUp(key.bytes, in: RawMapID(records: partition), maximumBytes: RecordHeader.length) {
-            StoredEncoding.header($0, longest: longestRecord)?.version
+            StoredEncoding.header($0, maximumRecordLength: longestRecord)?.version
         }
     }
 
@@ -57,28 +57,28 @@ package final class RecordAdapter: StorageBackend {
     /// - Parameter decode: returns `nil` for bytes that fail verification.
     @inline(__always)
     private func lookUp<Value>(
-        _ key: [UInt8], in place: RawMapID, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
+        _ key: [UInt8], in mapID: RawMapID, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
     ) throws(StorageError) -> Value? {
         var (value, calls): (Value?, Int) = (nil, 0)
         try gate.use { () throws(StorageError) in
             // The store never receives a lookup for a key that it cannot contain.
-            guard Int(place.partition) < partitions || place.partition == RawMapID.node,
+            guard Int(mapID.partition) < partitions || mapID.partition == RawMapID.node,
                 1...Key.maximumLength ~= key.count
             else { return }
             try key.withBorrowedBytes { key throws(StorageError) in
-                try store.read(place, key, maximumBytes: maximumBytes) { bytes in
+                try store.read(mapID, key, maximumBytes: maximumBytes) { bytes in
                     calls += 1
                     value = decode(bytes)
                 }
             }
         }
-        guard calls <= 1 else { throw violated("a read returned more than one value") }
-        guard calls == 0 || value != nil else { throw corruption(place) }
+        guard calls <= 1 else { throw violationError("a read returned more than one value") }
+        guard calls == 0 || value != nil else { throw corruption(mapID) }
         return value
     }
 
     package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
-        var builder = PageBuilder(request, longest: longestRecord)
+        var builder = PageBuilder(request, maximumRecordLength: longestRecord)
         try gate.use { () throws(StorageError) in
             guard Int(request.partition.rawValue) < partitions else { return }
             try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
@@ -92,7 +92,7 @@ package final class RecordAdapter: StorageBackend {
                 }
             }
         }
-        if let violation = builder.violation { throw violated(violation) }
+        if let violation = builder.violation { throw violationError(violation) }
         return builder.page
     }
 
@@ -103,7 +103,7 @@ package final class RecordAdapter: StorageBackend {
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
-        try writing.withLock { _ throws(StorageError) in
+        try writeLock.withLock { _ throws(StorageError) in
             try gate.use { () throws(StorageError) in
                 guard !batch.isEmpty else { return }
                 do throws(StorageError) {
@@ -133,13 +133,13 @@ package final class RecordAdapter: StorageBackend {
         try gate.close(store.destroy)
     }
 
-    private func corruption(_ place: RawMapID) -> StorageError {
-        let what = place.isMetadata ? "metadata" : "a record of partition \(place.partition)"
+    private func corruption(_ mapID: RawMapID) -> StorageError {
+        let what = mapID.isMetadata ? "metadata" : "a record of partition \(mapID.partition)"
         return StorageError(
             .damaged, "\(what) fails verification; it must be repaired from another replica", path: path)
     }
 
-    private func violated(_ what: String) -> StorageError {
+    private func violationError(_ what: String) -> StorageError {
         StorageError(.io, "\(violation): \(what); report this to its author", path: path)
     }
 }

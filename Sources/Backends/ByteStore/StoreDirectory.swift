@@ -59,18 +59,18 @@ final class StoreDirectory: Sendable {
         let start = ContinuousClock.now
         if let known = size.withLock({ $0 }), start < known.until { return known.bytes }
         let bytes = try DirectoryTree(path).allocatedBytes()
-        let took = ContinuousClock.now - start
+        let elapsed = ContinuousClock.now - start
         // The cap keeps a delay on a busy machine from making the cached size very stale.
-        let rest = min(took * Self.cacheTimeFactor, .seconds(60))
-        if took > .milliseconds(10) { size.withLock { $0 = (bytes, start + rest) } }
+        let cacheDuration = min(elapsed * Self.cacheTimeFactor, .seconds(60))
+        if elapsed > .milliseconds(10) { size.withLock { $0 = (bytes, start + cacheDuration) } }
         return bytes
     }
 
     /// Converts an error of the store to a `StorageError` that names the action and the path, and hides the secrets.
-    func failure(_ doing: String, _ error: any Error) -> StorageError {
+    func failure(_ action: String, _ error: any Error) -> StorageError {
         var failure = error as? StorageError ?? StorageError(.io, "\(error)")
-        failure.message = "\(doing): \(failure.message)"
+        failure.message = "\(action): \(failure.message)"
         if failure.path.isEmpty { failure.path = path }
-        return failure.hiding(secrets)
+        return failure.redacting(secrets)
     }
 }

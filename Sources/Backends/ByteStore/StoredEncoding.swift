@@ -6,13 +6,14 @@ enum StoredEncoding {
     static let checksumLength = 4
 
     /// - Parameter bytes: at least the beginning of a record.
-    static func header(_ bytes: UnsafeRawBufferPointer, longest: Int) -> RecordHeader? {
-        bytes.count <= longest ? RecordHeader(bytes) : nil
+    static func header(_ bytes: UnsafeRawBufferPointer, maximumRecordLength: Int) -> RecordHeader? {
+        bytes.count <= maximumRecordLength ? RecordHeader(bytes) : nil
     }
 
     /// Decodes and verifies a record. Copies the value once.
-    static func record(_ bytes: UnsafeRawBufferPointer, of key: Key, longest: Int) -> Record? {
-        guard let header = header(bytes, longest: longest), bytes.count - RecordHeader.length == header.valueLength
+    static func record(_ bytes: UnsafeRawBufferPointer, of key: Key, maximumRecordLength: Int) -> Record? {
+        guard let header = header(bytes, maximumRecordLength: maximumRecordLength),
+            bytes.count - RecordHeader.length == header.valueLength
         else { return nil }
         return header.verifiedRecord(of: key, value: UnsafeRawBufferPointer(rebasing: bytes[RecordHeader.length...]))
     }

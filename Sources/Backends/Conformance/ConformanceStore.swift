@@ -54,7 +54,7 @@ public final class ConformanceStore {
 
     /// Reopens the backend after it was closed or destroyed.
     public func open() throws {
-        ConformanceWorker.awaitStarts()
+        ConformanceWorker.waitForSpawningWorkers()
         backend = try suite.factory.open(ConformanceStore.context(suite, directory))
     }
 

@@ -110,7 +110,7 @@ public struct ConformanceSuite: Sendable {
     /// Deletes a closed store that the suite has filled. This matters if the store's data is outside the directory. If
     /// the deletion fails, the next case finds that the store is not empty, and reports that.
     package func deleteStore(in directory: String) {
-        ConformanceWorker.awaitStarts()
+        ConformanceWorker.waitForSpawningWorkers()
         try? factory.open(BackendContext(path: directory, partitions: Self.partitions, options: options)).destroy()
     }
 

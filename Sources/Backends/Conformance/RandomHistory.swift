@@ -30,7 +30,7 @@ public struct RandomHistory: Sendable {
     /// Generates the next batch of 1 to 40 operations, which rarely include a wipe. Updates `records` and `metadata`.
     public mutating func nextBatch() -> [StorageOperation] {
         let batch = (0..<1 + random.below(40)).map { _ in nextOperation() }
-        for operation in batch { follow(operation) }
+        for operation in batch { applyToModel(operation) }
         return batch
     }
 
@@ -66,7 +66,7 @@ public struct RandomHistory: Sendable {
         return value
     }
 
-    private mutating func follow(_ operation: StorageOperation) {
+    private mutating func applyToModel(_ operation: StorageOperation) {
         switch operation {
         case .put(_, let key, let record): records[key] = record
         case .purge(_, let key): records[key] = nil

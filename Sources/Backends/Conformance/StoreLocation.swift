@@ -19,12 +19,12 @@ package enum StoreLocation: Sendable {
         do {
             let scratch = try ScratchDirectory(in: parent)
             return try find(in: scratch) { path throws(StorageError) in
-                ConformanceWorker.awaitStarts()
+                ConformanceWorker.waitForSpawningWorkers()
                 return try factory.open(
                     BackendContext(path: path, partitions: ConformanceSuite.partitions, options: options))
             }
-        } catch let refusal as Refusal {
-            throw ConformanceFailure(refusal.message)
+        } catch let rejection as Rejection {
+            throw ConformanceFailure(rejection.message)
         } catch {
             return nil
         }
@@ -41,7 +41,7 @@ package enum StoreLocation: Sendable {
                 + "measured; run a cluster on it, and measure that with `kv bench`")
     }
 
-    private struct Refusal: Error {
+    private struct Rejection: Error {
         let message: String
     }
 
@@ -57,7 +57,7 @@ package enum StoreLocation: Sendable {
         let (original, copy) = (try scratch.empty("original"), try scratch.empty("copy"))
         try using(original) { backend in
             let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
-            guard try ownership.content().isEmpty else { throw Refusal(message: StoreOwnership.notEmpty.message) }
+            guard try ownership.content().isEmpty else { throw Rejection(message: StoreOwnership.notEmpty.message) }
         }
         try FileTree.copy(original, to: copy)
         try using(original) { try $0.apply([.metadata(.node, marker, [1])]) }
@@ -66,7 +66,7 @@ package enum StoreLocation: Sendable {
         try using(scratch.empty("next")) { backend in
             guard try backend.metadata(.node, marker) != nil else { return try backend.destroy() }
             try backend.apply([.metadata(.node, marker, nil)])
-            throw Refusal(
+            throw Rejection(
                 message: "every directory opens the same store, and destroying it leaves its data, so the suite cannot "
                     + "empty it between cases; implement deleteExternalData in a ByteStore, or delete the data in "
                     + "destroy. If the data is meant to be in the directory, do not keep it in a global variable")

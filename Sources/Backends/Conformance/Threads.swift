@@ -5,8 +5,8 @@ import KVSystem
 /// Runs blocking calls on dedicated threads, because they must not run in Swift's cooperative thread pool.
 package enum Threads {
     /// Holds one thread's result.
-    private final class Slot<Value: Sendable, Problem: Error>: Sendable {
-        let result = Mutex<Result<Value, Problem>?>(nil)
+    private final class Slot<Value: Sendable, Failure: Error>: Sendable {
+        let result = Mutex<Result<Value, Failure>?>(nil)
     }
 
     /// Runs each closure on a thread of its own and waits for all.
@@ -23,16 +23,16 @@ package enum Threads {
 
     /// Runs `body` on `count` threads, numbered from 0, and waits for all threads that were started.
     /// - Returns: their results, in order.
-    package static func results<Value: Sendable, Problem: Error>(
-        _ count: Int, _ body: @escaping @Sendable (Int) throws(Problem) -> Value
-    ) throws(StorageError) -> [Result<Value, Problem>] {
-        let slots = (0..<count).map { _ in Slot<Value, Problem>() }
+    package static func results<Value: Sendable, Failure: Error>(
+        _ count: Int, _ body: @escaping @Sendable (Int) throws(Failure) -> Value
+    ) throws(StorageError) -> [Result<Value, Failure>] {
+        let slots = (0..<count).map { _ in Slot<Value, Failure>() }
         var threads: [WorkerThread] = []
         do {
             defer { for thread in threads { thread.join() } }
             for (number, slot) in slots.enumerated() {
                 let thread = try WorkerThread("kv-worker") {
-                    let result = Result { () throws(Problem) in try body(number) }
+                    let result = Result { () throws(Failure) in try body(number) }
                     slot.result.withLock { $0 = result }
                 }
                 threads.append(thread)

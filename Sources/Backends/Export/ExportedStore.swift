@@ -19,13 +19,13 @@ final class ExportedStore: RawStore {
             BackendContext(path: context.path, partitions: 2 * context.partitions + 1, options: context.options))
     }
 
-    private func partition(_ place: RawMapID) -> PartitionID {
-        if place.partition == RawMapID.node { return PartitionID(UInt16(2 * partitions)) }
-        return PartitionID(UInt16(min(place.partition, partitions) + (place.isMetadata ? partitions : 0)))
+    private func partition(_ mapID: RawMapID) -> PartitionID {
+        if mapID.partition == RawMapID.node { return PartitionID(UInt16(2 * partitions)) }
+        return PartitionID(UInt16(min(mapID.partition, partitions) + (mapID.isMetadata ? partitions : 0)))
     }
 
-    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
-        try backend.read(partition(place), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
+    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+        try backend.read(partition(mapID), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
     }
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
@@ -53,10 +53,10 @@ final class ExportedStore: RawStore {
         switch operation {
         case .wipe(let number):
             return [false, true].map { .wipe(partition(RawMapID(isMetadata: $0, partition: number))) }
-        case .write(let place, let key, let value):
+        case .write(let mapID, let key, let value):
             let key = Key(unchecked: Array(key))
-            guard let value else { return [.purge(partition(place), key)] }
-            return [.put(partition(place), key, Record(key: key, version: .zero, value: Array(value)))]
+            guard let value else { return [.purge(partition(mapID), key)] }
+            return [.put(partition(mapID), key, Record(key: key, version: .zero, value: Array(value)))]
         }
     }
 

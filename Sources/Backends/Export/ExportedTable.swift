@@ -39,7 +39,7 @@ enum ExportedTable {
         table.maximum_value_length = UInt64(capabilities.maximumValueLength)
         table.open = { request, store, error in
             statusCode(error) { () throws(StorageError) in
-                guard let request, let store else { throw missing }
+                guard let request, let store else { throw nullPointerError }
                 store.pointee = Handle(try ExportedTable.open(request.pointee)).retained()
             }
         }
@@ -55,7 +55,7 @@ enum ExportedTable {
     private static func addOperations(to table: inout kv_backend_table) {
         table.read = { store, space, partition, key, maximumBytes, sink, context, error in
             statusCode(error) { () throws(StorageError) in
-                guard let sink else { throw missing }
+                guard let sink else { throw nullPointerError }
                 try Handle.store(store).read(RawMapID(space, partition), key.buffer, maximumBytes: maximumBytes) {
                     sink(context, kv_span($0))
                 }
@@ -63,7 +63,7 @@ enum ExportedTable {
         }
         table.scan = { store, request, visit, context, error in
             statusCode(error) { () throws(StorageError) in
-                guard let scan = request?.pointee, let visit else { throw missing }
+                guard let scan = request?.pointee, let visit else { throw nullPointerError }
                 let range = RawRange(
                     partition: scan.partition, after: scan.after.buffer, prefix: scan.prefix.buffer,
                     maximumBytes: scan.max_bytes)
@@ -78,7 +78,7 @@ enum ExportedTable {
         }
         table.statistics = { store, statistics, error in
             statusCode(error) { () throws(StorageError) in
-                guard let statistics else { throw missing }
+                guard let statistics else { throw nullPointerError }
                 let found = try Handle.store(store).statistics()
                 (statistics.pointee.keys, statistics.pointee.bytes_on_disk) = (found.keys, found.bytesOnDisk)
                 var reusable = kv_figure()
@@ -90,17 +90,21 @@ enum ExportedTable {
     }
 
     private static func open(_ request: kv_open) throws(StorageError) -> any RawStore {
-        guard let definition = exported.withLock({ $0?.definition }), let path = request.path else { throw missing }
+        guard let definition = exported.withLock({ $0?.definition }), let path = request.path else {
+            throw nullPointerError
+        }
         var context = BackendContext(path: String(cString: path), partitions: Int(request.partitions))
         for option in UnsafeBufferPointer(start: request.options, count: Int(request.option_count)) {
-            guard let name = option.name.map({ String(cString: $0) }), let text = option.value else { throw missing }
+            guard let name = option.name.map({ String(cString: $0) }), let text = option.value else {
+                throw nullPointerError
+            }
             context.options[name] = try ExportedOptions.value(String(cString: text), of: name, definition.factory)
         }
         return try definition.open(context)
     }
 }
 
-private let missing = StorageError(.invalid, "the host passed NULL for a required pointer")
+private let nullPointerError = StorageError(.invalid, "the host passed NULL for a required pointer")
 
 /// The object behind the host's opaque pointer to a store.
 private final class Handle {
@@ -111,13 +115,13 @@ private final class Handle {
     func retained() -> OpaquePointer { OpaquePointer(Unmanaged.passRetained(self).toOpaque()) }
 
     static func store(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
-        guard let pointer else { throw missing }
+        guard let pointer else { throw nullPointerError }
         return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeUnretainedValue().store
     }
 
     /// Returns the store and releases its handle. The host's pointer is invalid afterwards.
     static func take(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
-        guard let pointer else { throw missing }
+        guard let pointer else { throw nullPointerError }
         return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeRetainedValue().store
     }
 }
@@ -155,7 +159,7 @@ extension kv_span {
 }
 
 /// Runs `body` and returns its C status code. A failure is also described in `error`.
-private func respond(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
+private func statusCode(_ error: UnsafeMutablePointer<kv_error>?, _ body: () throws(StorageError) -> Void) -> Int32 {
     do {
         try body()
         return Int32(KV_OK)

@@ -7,21 +7,21 @@ extension FileBackend {
     /// it begins with a durable marker, and opening the backend completes an interrupted wipe.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         for operation in batch { try check(operation) }
-        try writing.withLock { writing throws(StorageError) in
+        try writerState.withLock { writerState throws(StorageError) in
             let directories = try openDirectories()
-            try directories.requirePresent()
+            try directories.requireHiddenDirectories()
             do throws(StorageError) {
                 for run in FileBackend.runs(batch) {
                     if case .wipe(let partition)? = run.first {
-                        try wipe(partition, directories, &writing)
+                        try wipe(partition, directories, &writerState)
                     } else {
-                        for part in try parts(run, directories) { try apply(part, directories, &writing) }
+                        for part in try parts(run, directories) { try apply(part, directories, &writerState) }
                     }
                 }
             } catch {
                 if error.code == .poisoned { isPoisoned.store(true, ordering: .relaxed) }
                 // Deleting the spare files may free enough space.
-                if error.code == .full { removeSpares(&writing, directories) }
+                if error.code == .full { removeSpares(&writerState, directories) }
                 throw error
             }
         }
@@ -89,7 +89,7 @@ extension FileBackend {
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
         var parts: [ArraySlice<StorageOperation>] = []
         var start = 0
-        for (index, operation) in run.enumerated() where try replacesNewerElsewhere(operation, directories) {
+        for (index, operation) in run.enumerated() where try replacesNewerInOtherDirectory(operation, directories) {
             parts.append(run[start...index])
             start = index + 1
         }
@@ -97,18 +97,18 @@ extension FileBackend {
         return parts
     }
 
-    private func replacesNewerElsewhere(
+    private func replacesNewerInOtherDirectory(
         _ operation: StorageOperation, _ directories: FileDirectories
     ) throws(StorageError) -> Bool {
         guard case .put(let partition, let key, let record) = operation,
-            let place = shards[Int(partition.rawValue)].state.withLock({ shard in
+            let location = shards[Int(partition.rawValue)].state.withLock({ shard in
                 // Usually there are no tombstones to look for.
-                record.isTombstone || shard.index.tombstones > 0 ? shard.index.place(of: key) : nil
+                record.isTombstone || shard.index.tombstones > 0 ? shard.index.location(of: key) : nil
             }),
-            (place == .tombstone) != record.isTombstone
+            (location == .tombstone) != record.isTombstone
         else { return false }
         do throws(StorageError) {
-            return try directories.header(place, key).map { $0.version >= record.version } ?? false
+            return try directories.header(location, key).map { $0.version >= record.version } ?? false
         } catch  where error.code == .damaged {
             return false
         }
@@ -129,24 +129,24 @@ extension FileBackend {
     // MARK: Applying a run
 
     private func apply(
-        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writing: inout FileWriterState
+        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) {
-        let staged = try stage(run, directories, &writing)
-        try whileRenaming { () throws(StorageError) in try commit(run, staged, directories, &writing) }
+        let staged = try stage(run, directories, &writerState)
+        try whileRenaming { () throws(StorageError) in try commit(run, staged, directories, &writerState) }
     }
 
     /// Renames the staged files to their final names and removes the files they replace.
     private func commit(
         _ run: ArraySlice<StorageOperation>, _ staged: ArraySlice<(operation: StorageOperation, temporary: String)>,
-        _ directories: FileDirectories, _ writing: inout FileWriterState
+        _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) {
         var staged = staged
         var removals = Removals()
         var failure: StorageError?
         do throws(StorageError) {
             for (operation, temporary) in staged {
-                let capacity = SpareFiles.limit - writing.spares.count
-                try commit(operation, temporary, directories, &removals, sparing: capacity)
+                let capacity = SpareFiles.limit - writerState.spares.count
+                try commit(operation, temporary, directories, &removals, spareCapacity: capacity)
                 staged.removeFirst()
             }
         } catch {
@@ -155,11 +155,11 @@ extension FileBackend {
             for (_, temporary) in staged { discard(temporary, directories) }
         }
         // New names become durable before old ones are removed: no crash may leave a key with neither.
-        try directories.synced(removals.written)
+        try directories.syncDirectories(removals.written)
         // The replaced files become spares only now. Before the directories are synced, a power failure may restore the
         // files' old names.
-        writing.spares.add(removals.replaced)
-        spareCount.store(writing.spares.count, ordering: .relaxed)
+        writerState.spares.add(removals.replaced)
+        spareCount.store(writerState.spares.count, ordering: .relaxed)
         if failure == nil {
             for operation in run { try removeFromIndex(operation, directories, &removals) }
         }
@@ -170,23 +170,27 @@ extension FileBackend {
     /// Renames a staged file to its final name and updates the index.
     private func commit(
         _ operation: StorageOperation, _ temporary: String, _ directories: FileDirectories, _ removals: inout Removals,
-        sparing capacity: Int
+        spareCapacity capacity: Int
     ) throws(StorageError) {
         switch operation {
         case .put(let partition, let key, let record):
-            let place: KeyIndex.Place = record.isTombstone ? .tombstone : .value
+            let location: KeyIndex.Location = record.isTombstone ? .tombstone : .value
             try FileName.withName(of: key) { name throws(StorageError) in
                 // Files with hashed names can't be reused, because the attribute that holds their key would remain.
                 let capacity = FileName.isHashed(name) ? 0 : capacity
                 try move(
-                    temporary, from: directories.temporary, to: directories[place], name, &removals, sparing: capacity)
+                    temporary, from: directories.temporary, to: directories[location], name, &removals,
+                    spareCapacity: capacity)
             }
-            let before = shards[Int(partition.rawValue)].state.withLock { $0.index.set(key, place) }
-            if let before, before != place { removals.add(directories[before], FileName.name(of: key), .predecessor) }
+            let before = shards[Int(partition.rawValue)].state.withLock { $0.index.set(key, location) }
+            if let before, before != location {
+                removals.add(directories[before], FileName.name(of: key), .predecessor)
+            }
         case .metadata(let scope, let name, _):
             let name = FileDirectories.name(scope, name)
             try move(
-                temporary, from: directories.temporary, to: directories.metadata, name, &removals, sparing: capacity)
+                temporary, from: directories.temporary, to: directories.metadata, name, &removals,
+                spareCapacity: capacity)
         default: break
         }
     }
@@ -195,15 +199,15 @@ extension FileBackend {
     /// reusable and the limit on spare files allows it.
     private func move(
         _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
-        _ removals: inout Removals, sparing capacity: Int
+        _ removals: inout Removals, spareCapacity capacity: Int
     ) throws(StorageError) {
-        if removals.replaced.count < capacity, target.isReusable(name, atMost: SpareFiles.longest),
+        if removals.replaced.count < capacity, target.isReusable(name, atMost: SpareFiles.maximumFileBytes),
             directory.exchange(temporary, with: target, name)
         {
             removals.replaced.append(temporary)
         } else {
             try directory.move(temporary, to: target, as: name)
         }
-        removals.wrote(target)
+        removals.markWritten(target)
     }
 }

@@ -5,14 +5,15 @@ extension FileBackend {
     /// See `StorageBackend.read`. Opens one file.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         if let record = try valueWithoutIndex(partition, key) { return record }
-        return try find(partition, key) { directories, place throws(StorageError) in try directories.record(place, key)
+        return try find(partition, key) { directories, location throws(StorageError) in
+            try directories.record(location, key)
         }
     }
 
     /// See `StorageBackend.version`. Opens one file and reads only its attribute.
     public func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try find(partition, key) { directories, place throws(StorageError) in
-            try directories.header(place, key)?.version
+        try find(partition, key) { directories, location throws(StorageError) in
+            try directories.header(location, key)?.version
         }
     }
 
@@ -20,27 +21,27 @@ extension FileBackend {
     /// repeated, because a concurrent batch may have moved the record and updated the index.
     func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
-        _ body: (FileDirectories, KeyIndex.Place) throws(StorageError) -> Result?
+        _ body: (FileDirectories, KeyIndex.Location) throws(StorageError) -> Result?
     ) throws(StorageError) -> Result? {
         guard Int(partition.rawValue) < partitions else {
             _ = try openDirectories()
             return nil
         }
-        return try reading { () throws(StorageError) -> Result? in
-            var last: KeyIndex.Place?
+        return try retryingOnReuse { () throws(StorageError) -> Result? in
+            var last: KeyIndex.Location?
             while true {
-                let (directories, place) = try withShard(partition) { shard, directories in
-                    (directories, shard.index.place(of: key))
+                let (directories, location) = try withShard(partition) { shard, directories in
+                    (directories, shard.index.location(of: key))
                 }
-                guard let place else { return nil }
-                if let found = try body(directories, place) { return found }
-                guard place != last else {
+                guard let location else { return nil }
+                if let found = try body(directories, location) { return found }
+                guard location != last else {
                     throw StorageError(
                         .damaged,
                         "a key's file was deleted externally; the record must be repaired from another replica",
-                        path: directories[place].path)
+                        path: directories[location].path)
                 }
-                last = place
+                last = location
             }
         }
     }
@@ -53,7 +54,7 @@ extension FileBackend {
     /// - Returns: `nil` if the index must be consulted: there is no such file, it is corrupt, or a batch was renaming
     ///   files.
     private func valueWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        let before = changes.load(ordering: .acquiring)
+        let before = renameSequence.load(ordering: .acquiring)
         guard before.isMultiple(of: 2), Int(partition.rawValue) < partitions,
             key.partition(of: partitions) == partition
         else { return nil }
@@ -66,14 +67,14 @@ extension FileBackend {
             return nil
         }
         atomicMemoryFence(ordering: .acquiring)
-        return changes.load(ordering: .relaxed) == before ? record : nil
+        return renameSequence.load(ordering: .relaxed) == before ? record : nil
     }
 
     /// Runs `body`, which renames files, updates the index and removes replaced files.
     func whileRenaming<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
-        changes.add(1, ordering: .sequentiallyConsistent)
+        renameSequence.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        defer { changes.add(1, ordering: .sequentiallyConsistent) }
+        defer { renameSequence.add(1, ordering: .sequentiallyConsistent) }
         do throws(StorageError) {
             return try body()
         } catch {
@@ -88,16 +89,16 @@ extension FileBackend {
     /// Notifies readers that spare files are about to be overwritten. Must be called before overwriting them. A reader
     /// that opened such a file while it still held a record then repeats its read, using the record's current file.
     func announceReuse() {
-        reuses.add(1, ordering: .sequentiallyConsistent)
+        reuseCount.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
     /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. An `announceReuse`
     /// before the read is harmless, because those spare files had already been renamed, so `body` can't open them. A
     /// reader that keeps losing this race takes the write lock, which makes the next batch wait.
-    func reading<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
-        for _ in 0..<FileBackend.attempts {
-            let before = reuses.load(ordering: .sequentiallyConsistent)
+    func retryingOnReuse<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+        for _ in 0..<FileBackend.maximumReadAttempts {
+            let before = reuseCount.load(ordering: .sequentiallyConsistent)
             do throws(StorageError) {
                 let result = try body()
                 if !wasReused(since: before) { return result }
@@ -105,14 +106,14 @@ extension FileBackend {
                 if !wasReused(since: before) { throw error }
             }
         }
-        return try writing.withLock { _ throws(StorageError) in try body() }
+        return try writerState.withLock { _ throws(StorageError) in try body() }
     }
 
     /// The number of times that a read is attempted before it takes the write lock.
-    private static let attempts = 32
+    private static let maximumReadAttempts = 32
 
     private func wasReused(since before: UInt64) -> Bool {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        return reuses.load(ordering: .sequentiallyConsistent) != before
+        return reuseCount.load(ordering: .sequentiallyConsistent) != before
     }
 }

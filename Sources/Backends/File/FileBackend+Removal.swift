@@ -7,7 +7,7 @@ extension FileBackend {
         enum Origin {
             /// The file was replaced by a record in the other directory (values or tombstones).
             case predecessor
-            case purge(PartitionID, Key, KeyIndex.Place)
+            case purge(PartitionID, Key, KeyIndex.Location)
             case metadata
         }
 
@@ -23,7 +23,7 @@ extension FileBackend {
             if !directories.contains(where: { $0 === directory }) { directories.append(directory) }
         }
 
-        mutating func wrote(_ directory: OpenDirectory) {
+        mutating func markWritten(_ directory: OpenDirectory) {
             if !written.contains(where: { $0 === directory }) { written.append(directory) }
         }
     }
@@ -34,8 +34,8 @@ extension FileBackend {
     ) throws(StorageError) {
         switch operation {
         case .purge(let partition, let key):
-            if let place = shards[Int(partition.rawValue)].state.withLock({ $0.index.remove(key) }) {
-                removals.add(directories[place], FileName.name(of: key), .purge(partition, key, place))
+            if let location = shards[Int(partition.rawValue)].state.withLock({ $0.index.remove(key) }) {
+                removals.add(directories[location], FileName.name(of: key), .purge(partition, key, location))
             }
         case .metadata(let scope, let name, nil):
             removals.add(directories.metadata, FileDirectories.name(scope, name), .metadata)
@@ -54,27 +54,28 @@ extension FileBackend {
             } catch {
                 for (_, _, origin) in removals.files[index...] {
                     switch origin {
-                    case .predecessor: throw FileBackend.unfinished(error)
-                    case .purge(let partition, let key, let place):
-                        shards[Int(partition.rawValue)].state.withLock { _ = $0.index.set(key, place) }
+                    case .predecessor: throw FileBackend.partialBatchError(error)
+                    case .purge(let partition, let key, let location):
+                        shards[Int(partition.rawValue)].state.withLock { _ = $0.index.set(key, location) }
                     case .metadata: break
                     }
                 }
-                try directories.synced(removals.directories)
+                try directories.syncDirectories(removals.directories)
                 throw error
             }
         }
-        try directories.synced(removals.directories)
+        try directories.syncDirectories(removals.directories)
     }
 
-    func wipe(_ partition: PartitionID, _ directories: FileDirectories, _ writing: inout FileWriterState)
+    func wipe(_ partition: PartitionID, _ directories: FileDirectories, _ writerState: inout FileWriterState)
         throws(StorageError)
     {
-        let temporary = writing.newName()
+        let temporary = writerState.newName()
         let code = try directories.temporary.newFile(temporary).sync()
         guard code == 0 else { throw .poisoning(code, path: directories.temporary.path) }
-        try directories.temporary.move(temporary, to: directories.metadata, as: FileDirectories.wipeMark(partition))
-        try directories.synced([directories.metadata])
+        try directories.temporary.move(
+            temporary, to: directories.metadata, as: FileDirectories.wipeMarkerName(partition))
+        try directories.syncDirectories([directories.metadata])
         try whileRenaming { () throws(StorageError) in try wipe(partition, directories) }
     }
 
@@ -89,11 +90,11 @@ extension FileBackend {
         } catch {
             // The marker remains, and reopening the backend would also wipe later writes, so no more writes are
             // accepted.
-            throw FileBackend.unfinished(error)
+            throw FileBackend.partialBatchError(error)
         }
     }
 
-    private static func unfinished(_ error: StorageError) -> StorageError {
+    private static func partialBatchError(_ error: StorageError) -> StorageError {
         if error.code == .poisoned { return error }
         return StorageError(
             .poisoned,

@@ -8,29 +8,29 @@ extension FileBackend {
 
     /// Writes and syncs a temporary file for every operation that stores something. Nothing is visible yet.
     func stage(
-        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writing: inout FileWriterState
+        _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {
         var staged: [(operation: StorageOperation, temporary: String)] = []
         let syncsAll = run.count { $0.storesFile } >= FileBackend.syncfsThreshold
-        if writing.spares.count > 0 { announceReuse() }
+        if writerState.spares.count > 0 { announceReuse() }
         do throws(StorageError) {
             // These files stay open until they are synced individually. There are fewer than `syncfsThreshold`.
             var open: [StagedFile] = []
             for operation in run where operation.storesFile {
-                let spare = writing.spares.take()
-                let name = spare ?? writing.newName()
+                let spare = writerState.spares.take()
+                let name = spare ?? writerState.newName()
                 staged.append((operation, name))
                 let file: OpenFile
-                var before = 0
+                var previousLength = 0
                 if spare == nil {
                     file = try directories.temporary.newFile(name)
                 } else {
-                    file = try directories.temporary.openForReuse(name, length: &before)
+                    file = try directories.temporary.openForReuse(name, length: &previousLength)
                 }
                 let length = try write(operation, to: file)
-                if before > length { try file.end(at: length) }
+                if previousLength > length { try file.truncate(at: length) }
                 if syncsAll { continue }
-                file.startWriting()
+                file.startWriteback()
                 open.append(StagedFile(file))
             }
             for file in open { try poisoning(file.file.sync(), directories) }
@@ -95,8 +95,8 @@ extension FileBackend {
         do throws(StorageError) { try directories.temporary.remove(temporary) } catch {}
     }
 
-    func removeSpares(_ writing: inout FileWriterState, _ directories: FileDirectories) {
-        for name in writing.spares.removeAll() { discard(name, directories) }
+    func removeSpares(_ writerState: inout FileWriterState, _ directories: FileDirectories) {
+        for name in writerState.spares.removeAll() { discard(name, directories) }
         spareCount.store(0, ordering: .relaxed)
     }
 }

@@ -18,7 +18,7 @@ public final class FileBackend: StorageBackend {
         type: "file", summary: "one plain file per key, readable with ls and cat"
     ) { context throws(StorageError) in
         try FileBackend(context)
-    }.owning(.everyFile)
+    }.withFiles(.everyFile)
 
     /// Batches are applied in order but not atomically, and scans cost O(limit). After a power failure, a prefix of the
     /// last batch remains if the file system preserves the order of new entries across directories (ext4, XFS).
@@ -36,13 +36,13 @@ public final class FileBackend: StorageBackend {
     let shards: [FileShard]
     let isPoisoned = Atomic<Bool>(false)
     /// A sequence counter that is odd while a batch is renaming files, when the index may not match their locations.
-    let changes = Atomic<UInt64>(0)
+    let renameSequence = Atomic<UInt64>(0)
     /// Held while a batch is applied: batches never overlap.
-    let writing = Mutex(FileWriterState())
+    let writerState = Mutex(FileWriterState())
     /// How many times a batch has started to overwrite former record files.
-    let reuses = Atomic<UInt64>(0)
+    let reuseCount = Atomic<UInt64>(0)
     let spareCount = Atomic<Int>(0)
-    private let ignored: Int
+    private let ignoredCount: Int
 
     /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).
     /// - Throws: `.unsupported` on a file system that lacks user extended attributes or does not compare names exactly;
@@ -55,7 +55,7 @@ public final class FileBackend: StorageBackend {
         partitions = context.partitions
         path = context.path
         let loader = try FileLoader(path, partitions: partitions)
-        ignored = loader.ignored
+        ignoredCount = loader.ignoredCount
         shards = loader.indexes.map { FileShard(directories: FileDirectories(sharing: loader.directories), index: $0) }
     }
 
@@ -91,8 +91,8 @@ public final class FileBackend: StorageBackend {
 
     private func record(_ partition: PartitionID, _ key: Key, withValue: Bool) throws(StorageError) -> Record? {
         if withValue { return try read(partition, key) }
-        return try find(partition, key) { directories, place throws(StorageError) in
-            try directories.header(place, key)?.record(value: [])
+        return try find(partition, key) { directories, location throws(StorageError) in
+            try directories.header(location, key)?.record(value: [])
         }
     }
 
@@ -100,27 +100,28 @@ public final class FileBackend: StorageBackend {
     public func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
         try MetadataScope.validate(name: name)
         let directories = try openDirectories()
-        return try reading { () throws(StorageError) in try directories.metadataValue(FileDirectories.name(scope, name))
+        return try retryingOnReuse { () throws(StorageError) in
+            try directories.metadataValue(FileDirectories.name(scope, name))
         }
     }
 
     /// See `StorageBackend.statistics`. The key count is exact, and the disk usage is estimated from a sample of files.
     public func statistics() throws(StorageError) -> BackendStatistics {
         let directories = try openDirectories()
-        try directories.requirePresent()
+        try directories.requireHiddenDirectories()
         var (count, bytes) = (0, 0.0)
         // A small sample would miss a few large values among many small ones.
         let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
             let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
-            let sampled = sample.reduce(0) { $0 + directories[$1.place].size(of: FileName.name(of: $1.key)) }
+            let sampled = sample.reduce(0) { $0 + directories[$1.location].size(of: FileName.name(of: $1.key)) }
             count += keys
             bytes += Double(sampled) / Double(max(1, sample.count)) * Double(keys)
         }
         return BackendStatistics(
-            keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try directories.values.free(),
+            keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try directories.values.freeBytes(),
             details: [
-                ("ignored_files", UInt64(ignored)),
+                ("ignored_files", UInt64(ignoredCount)),
                 ("spare_files", UInt64(max(0, spareCount.load(ordering: .relaxed)))),
             ])
     }
@@ -173,7 +174,7 @@ public final class FileBackend: StorageBackend {
             }
         }
         for (directory, name) in zip(
-            [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hidden)
+            [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hiddenNames)
         {
             var names: [String] = []
             _ = try directory.forEachFile { names.append($0) }

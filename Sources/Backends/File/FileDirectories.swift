@@ -6,7 +6,7 @@ import KVProtocols
 final class FileDirectories: Sendable {
     /// The longest value that the backend stores, in bytes.
     static let longestValue = 64 << 20
-    static let hidden = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
+    static let hiddenNames = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
 
     /// The data directory itself: one file per live key.
     let values: OpenDirectory
@@ -21,10 +21,10 @@ final class FileDirectories: Sendable {
 
     init(_ path: String) throws(StorageError) {
         values = try OpenDirectory(opening: path)
-        isNew = !values.exists(FileDirectories.hidden[0])
-        tombstones = try OpenDirectory(FileDirectories.hidden[0], in: values)
-        metadata = try OpenDirectory(FileDirectories.hidden[1], in: values)
-        temporary = try OpenDirectory(FileDirectories.hidden[2], in: values)
+        isNew = !values.exists(FileDirectories.hiddenNames[0])
+        tombstones = try OpenDirectory(FileDirectories.hiddenNames[0], in: values)
+        metadata = try OpenDirectory(FileDirectories.hiddenNames[1], in: values)
+        temporary = try OpenDirectory(FileDirectories.hiddenNames[2], in: values)
     }
 
     /// Shares the directories of `other` under a separate reference count, so that threads don't contend for one
@@ -37,16 +37,16 @@ final class FileDirectories: Sendable {
         isNew = other.isNew
     }
 
-    subscript(place: KeyIndex.Place) -> OpenDirectory {
-        switch place {
+    subscript(location: KeyIndex.Location) -> OpenDirectory {
+        switch location {
         case .value: values
         case .tombstone: tombstones
         }
     }
 
     /// - Throws: `.damaged` if one of the directories was deleted.
-    func requirePresent() throws(StorageError) {
-        guard let name = FileDirectories.hidden.first(where: values.isMissing) else { return }
+    func requireHiddenDirectories() throws(StorageError) {
+        guard let name = FileDirectories.hiddenNames.first(where: values.isMissing) else { return }
         throw StorageError(
             .damaged,
             "writes are rejected because a directory of the backend was deleted while in use; if there is no other "
@@ -57,18 +57,18 @@ final class FileDirectories: Sendable {
 
     /// The header of a key's record; `nil` if the file is missing.
     /// - Throws: `.damaged` if the file has no header, or the header doesn't match the file.
-    func header(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> RecordHeader? {
-        try withFile(place, key) { file throws(StorageError) in
-            let header = try FileDirectories.header(of: file, place)
+    func header(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> RecordHeader? {
+        try withFile(location, key) { file throws(StorageError) in
+            let header = try FileDirectories.header(of: file, location)
             guard header.valueLength == (try file.length()) else { throw FileDirectories.corruption("") }
             return header
         }
     }
 
     /// The verified record of a key; `nil` when the file is missing.
-    func record(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> Record? {
-        try withFile(place, key) { file throws(StorageError) in
-            let header = try FileDirectories.header(of: file, place)
+    func record(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Record? {
+        try withFile(location, key) { file throws(StorageError) in
+            let header = try FileDirectories.header(of: file, location)
             // A corrupt length must not cause an allocation of gigabytes.
             guard header.valueLength <= FileDirectories.longestValue else { throw FileDirectories.corruption("") }
             // Reads one byte more than expected, to detect a longer file without querying its length.
@@ -84,9 +84,9 @@ final class FileDirectories: Sendable {
     /// Runs `body` with a key's open file, and adds the file's path to its errors; `nil` when there is no file.
     @inline(__always)
     private func withFile<Result>(
-        _ place: KeyIndex.Place, _ key: Key, _ body: (borrowing OpenFile) throws(StorageError) -> Result
+        _ location: KeyIndex.Location, _ key: Key, _ body: (borrowing OpenFile) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
-        let directory = self[place]
+        let directory = self[location]
         return try FileName.withName(of: key) { name throws(StorageError) in
             guard let file = try directory.file(name) else { return nil }
             do throws(StorageError) {
@@ -101,10 +101,12 @@ final class FileDirectories: Sendable {
 
     /// Reads the header from the extended attribute. Only regular files can have that attribute, so anything else at a
     /// record's path counts as corruption.
-    private static func header(of file: borrowing OpenFile, _ place: KeyIndex.Place) throws(StorageError)
+    private static func header(of file: borrowing OpenFile, _ location: KeyIndex.Location) throws(StorageError)
         -> RecordHeader
     {
-        guard let header = try file.header(), header.isTombstone == (place == .tombstone) else { throw corruption("") }
+        guard let header = try file.header(), header.isTombstone == (location == .tombstone) else {
+            throw corruption("")
+        }
         return header
     }
 
@@ -129,8 +131,8 @@ final class FileDirectories: Sendable {
     static func metadataPrefix(_ partition: PartitionID) -> String { "partition.\(partition.rawValue)." }
 
     /// The name of the file that marks a wipe in progress. The next process that opens the backend completes the wipe.
-    static func wipeMark(_ partition: PartitionID) -> String { "\(wipeMarkPrefix)\(partition.rawValue)" }
-    static let wipeMarkPrefix = "wiping."
+    static func wipeMarkerName(_ partition: PartitionID) -> String { "\(wipeMarkerPrefix)\(partition.rawValue)" }
+    static let wipeMarkerPrefix = "wiping."
 
     static func metadataContent(_ name: String, _ value: [UInt8]) -> [UInt8] {
         let checksum = CRC32C.checksum(Array(name.utf8) + value)

@@ -5,7 +5,7 @@ import KVProtocols
 extension FileLoader {
     /// The name of a marker attribute on the tombstone directory, which users do not edit. If the marker is missing,
     /// either a copy has dropped the attributes, or an older version created the directory.
-    private static let mark = "user.kv.folder"
+    private static let markerAttribute = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
     /// If the marker is present and fewer files than this lack a header, those files are assumed to have been edited
@@ -16,15 +16,15 @@ extension FileLoader {
     /// - Throws: `.damaged`, with a message that lists the commands that copy attributes.
     func requireAttributes() throws(StorageError) {
         guard !directories.isNew else { return try writeMarkerAttribute() }
-        var (missing, whole) = (filesWithoutKey, 0)
-        for (key, place) in sample() {
-            guard let file = try directories[place].file(FileName.name(of: key)) else { continue }
+        var (missing, withHeader) = (filesWithoutKey, 0)
+        for (key, location) in sample() {
+            guard let file = try directories[location].file(FileName.name(of: key)) else { continue }
             // Any attribute, valid or not, shows that attributes were copied.
-            let isThere = try file.attribute(OpenFile.headerAttribute, limit: RecordHeader.length) != nil
-            if isThere { whole += 1 } else { missing += 1 }
+            let hasHeader = try file.attribute(OpenFile.headerAttribute, limit: RecordHeader.length) != nil
+            if hasHeader { withHeader += 1 } else { missing += 1 }
         }
-        let least = try isMarked() ? FileLoader.minimumMissingHeaders : 1
-        guard missing >= least, missing > whole else { return try writeMarkerAttribute() }
+        let threshold = try isMarked() ? FileLoader.minimumMissingHeaders : 1
+        guard missing >= threshold, missing > withHeader else { return try writeMarkerAttribute() }
         throw StorageError(
             .damaged,
             """
@@ -36,7 +36,7 @@ extension FileLoader {
     }
 
     private func isMarked() throws(StorageError) -> Bool {
-        try directories.tombstones.file(".")?.attribute(FileLoader.mark, limit: 1) != nil
+        try directories.tombstones.file(".")?.attribute(FileLoader.markerAttribute, limit: 1) != nil
     }
 
     /// Whether a node has already used this directory. A node stores metadata before it writes any key.
@@ -48,7 +48,7 @@ extension FileLoader {
     }
 
     /// A sample of keys, spread evenly over the directory.
-    private func sample() -> [(key: Key, place: KeyIndex.Place)] {
+    private func sample() -> [(key: Key, location: KeyIndex.Location)] {
         let each = max(1, FileLoader.sampleSize / partitions)
         let all = indexes.flatMap { $0.sample(each) }
         let step = max(1, all.count / FileLoader.sampleSize)
@@ -58,7 +58,7 @@ extension FileLoader {
     private func writeMarkerAttribute() throws(StorageError) {
         guard try !isMarked(), let directory = try directories.tombstones.file(".") else { return }
         do {
-            try directory.setAttribute(FileLoader.mark, [1])
+            try directory.setAttribute(FileLoader.markerAttribute, [1])
         } catch  where error.code == .full {
             // The marker is created the next time that the backend is opened.
         }

@@ -6,7 +6,7 @@ struct FileLoader {
     let partitions: Int
     private(set) var indexes: [KeyIndex]
     /// The number of directory entries that are not records: other files, links and subdirectories.
-    private(set) var ignored = 0
+    private(set) var ignoredCount = 0
     /// The number of files with a hashed name that lack the attribute with their key.
     private(set) var filesWithoutKey = 0
 
@@ -16,7 +16,7 @@ struct FileLoader {
         directories = try FileDirectories(path)
         self.partitions = partitions
         indexes = [KeyIndex](repeating: KeyIndex(), count: partitions)
-        try sweep()
+        try removeTemporaryFiles()
         try probe()
         // A process may have renamed files and then died before syncing. The renames must be durable before the next
         // steps delete the replaced files.
@@ -34,7 +34,7 @@ struct FileLoader {
         }
     }
 
-    private func sweep() throws(StorageError) {
+    private func removeTemporaryFiles() throws(StorageError) {
         var names: [String] = []
         _ = try directories.temporary.forEachFile { names.append($0) }
         for name in names { try directories.temporary.remove(name) }
@@ -68,29 +68,29 @@ struct FileLoader {
     private mutating func list() throws(StorageError) {
         try list(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
         // If a key is in both directories, one of its files is removed, but only after the listing has finished.
-        var twice: [Key] = []
+        var duplicates: [Key] = []
         try list(.tombstone) { index, key throws(StorageError) in
-            if index.set(key, .tombstone) == .value { twice.append(key) }
+            if index.set(key, .tombstone) == .value { duplicates.append(key) }
         }
-        for key in twice { indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewer(of: key)) }
+        for key in duplicates { indexes[Int(key.partition(of: partitions).rawValue)].set(key, try keepNewer(of: key)) }
     }
 
     /// Calls the closure with every key in a directory, and the `KeyIndex` of the key's partition.
     private mutating func list(
-        _ place: KeyIndex.Place, _ note: (inout KeyIndex, Key) throws(StorageError) -> Void
+        _ location: KeyIndex.Location, _ visit: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {
         var ignoredEntries = 0
-        ignoredEntries += try directories[place].forEachFile { name throws(StorageError) in
+        ignoredEntries += try directories[location].forEachFile { name throws(StorageError) in
             if name.utf8.first == UInt8(ascii: ".") { return }
-            guard let key = try key(of: name, place) else { return ignoredEntries += 1 }
-            try note(&indexes[Int(key.partition(of: partitions).rawValue)], key)
+            guard let key = try key(of: name, location) else { return ignoredEntries += 1 }
+            try visit(&indexes[Int(key.partition(of: partitions).rawValue)], key)
         }
-        ignored += ignoredEntries
+        ignoredCount += ignoredEntries
     }
 
-    private mutating func key(of name: String, _ place: KeyIndex.Place) throws(StorageError) -> Key? {
+    private mutating func key(of name: String, _ location: KeyIndex.Location) throws(StorageError) -> Key? {
         guard FileName.isHashed(name) else { return FileName.key(of: name) }
-        guard let file = try directories[place].file(name) else { return nil }
+        guard let file = try directories[location].file(name) else { return nil }
         guard let bytes = try file.attribute(OpenFile.keyAttribute, limit: Key.maximumLength) else {
             filesWithoutKey += 1
             return nil
@@ -102,17 +102,17 @@ struct FileLoader {
     /// Keeps the newer of a key's two records. Both exist if a crash occurred between renaming a record into one
     /// directory and removing its predecessor from the other. The batch was not acknowledged, so either record is
     /// valid, and the newer one is preferred.
-    private func keepNewer(of key: Key) throws(StorageError) -> KeyIndex.Place {
+    private func keepNewer(of key: Key) throws(StorageError) -> KeyIndex.Location {
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)
-        let place: KeyIndex.Place = (value ?? .zero) > (tombstone ?? .zero) ? .value : .tombstone
-        try directories[place == .value ? .tombstone : .value].remove(FileName.name(of: key))
-        return place
+        let location: KeyIndex.Location = (value ?? .zero) > (tombstone ?? .zero) ? .value : .tombstone
+        try directories[location == .value ? .tombstone : .value].remove(FileName.name(of: key))
+        return location
     }
 
-    private func version(_ place: KeyIndex.Place, _ key: Key) throws(StorageError) -> Version? {
+    private func version(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Version? {
         do throws(StorageError) {
-            return try directories.header(place, key)?.version
+            return try directories.header(location, key)?.version
         } catch  where error.code == .damaged {
             return nil
         }
@@ -121,8 +121,8 @@ struct FileLoader {
     private mutating func finishWipes() throws(StorageError) {
         var marked: [PartitionID] = []
         _ = try directories.metadata.forEachFile { name in
-            guard name.hasPrefix(FileDirectories.wipeMarkPrefix),
-                let number = UInt16(name.dropFirst(FileDirectories.wipeMarkPrefix.count)), Int(number) < partitions
+            guard name.hasPrefix(FileDirectories.wipeMarkerPrefix),
+                let number = UInt16(name.dropFirst(FileDirectories.wipeMarkerPrefix.count)), Int(number) < partitions
             else { return }
             marked.append(PartitionID(number))
         }
@@ -146,14 +146,14 @@ extension FileDirectories {
         var names: [String] = []
         _ = try metadata.forEachFile { if $0.hasPrefix(FileDirectories.metadataPrefix(partition)) { names.append($0) } }
         for name in names { try metadata.remove(name) }
-        try synced([values, tombstones, metadata])
-        try metadata.remove(FileDirectories.wipeMark(partition))
-        try synced([metadata])
+        try syncDirectories([values, tombstones, metadata])
+        try metadata.remove(FileDirectories.wipeMarkerName(partition))
+        try syncDirectories([metadata])
     }
 
     /// Syncs the directories.
     /// - Throws: `.poisoned` if a directory can't be synced.
-    func synced(_ directories: [OpenDirectory]) throws(StorageError) {
+    func syncDirectories(_ directories: [OpenDirectory]) throws(StorageError) {
         for directory in directories {
             let code = directory.sync()
             guard code == 0 else { throw .poisoning(code, path: directory.path) }

@@ -7,7 +7,7 @@ import KVProtocols
 /// longer than 255 bytes becomes `%~` and the SHA-256 of the key. `~` is not a digit, so such a name can't collide with
 /// an escaped key.
 enum FileName {
-    static let longest = 255
+    static let maximumNameLength = 255
     private static let hashPrefix = "%~"
     private static let digits = Array("0123456789ABCDEF".utf8)
 
@@ -19,7 +19,7 @@ enum FileName {
     static func withName<Result, Failure: Error>(
         of key: Key, _ body: (UnsafePointer<CChar>) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try withUnsafeTemporaryAllocation(of: UInt8.self, capacity: longest + 1) { buffer throws(Failure) in
+        try withUnsafeTemporaryAllocation(of: UInt8.self, capacity: maximumNameLength + 1) { buffer throws(Failure) in
             if let start = buffer.baseAddress, let count = escape(key.bytes, into: buffer) {
                 buffer[count] = 0
                 return try body(UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self))
@@ -59,7 +59,7 @@ enum FileName {
     }
 
     private static func isName(_ name: String, of key: [UInt8]) -> Bool {
-        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: longest + 1) { buffer in
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: maximumNameLength + 1) { buffer in
             guard let count = escape(key, into: buffer) else { return false }
             return buffer[..<count].elementsEqual(name.utf8)
         }
@@ -76,7 +76,7 @@ enum FileName {
             let isSpecial =
                 byte == UInt8(ascii: "%") || byte == UInt8(ascii: "/") || byte < 0x20 || byte == 0x7F
                 || position == 0 && (byte == UInt8(ascii: ".") || isReserved)
-            guard count + (isSpecial ? 3 : 1) <= longest else { return nil }
+            guard count + (isSpecial ? 3 : 1) <= maximumNameLength else { return nil }
             if isSpecial {
                 name[count] = UInt8(ascii: "%")
                 name[count + 1] = digit(byte >> 4)

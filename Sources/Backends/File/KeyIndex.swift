@@ -7,57 +7,59 @@ import KVProtocols
 /// A lookup is O(log n). An insertion or removal moves at most the bytes of one chunk.
 struct KeyIndex {
     /// Where a key's record is stored.
-    enum Place: Hashable {
+    enum Location: Hashable {
         /// A file directly in the data directory.
         case value
         /// A file in the hidden tombstone directory.
         case tombstone
     }
 
-    private static let largestChunk = 256
+    private static let maximumChunkKeys = 256
 
     /// The chunks in ascending order. No chunk is empty.
     private var chunks: [Chunk] = []
     private(set) var count = 0
     private(set) var tombstones = 0
 
-    func place(of key: Key) -> Place? {
+    func location(of key: Key) -> Location? {
         let chunk = chunkIndex(for: key)
         guard chunk < chunks.count else { return nil }
         let position = chunks[chunk].position(notBelow: key)
-        return chunks[chunk].holds(key, at: position) ? chunks[chunk].place(at: position) : nil
+        return chunks[chunk].holds(key, at: position) ? chunks[chunk].location(at: position) : nil
     }
 
     /// Records the key's location.
     /// - Returns: the previous location, if the key was present.
     @discardableResult
-    mutating func set(_ key: Key, _ place: Place) -> Place? {
+    mutating func set(_ key: Key, _ location: Location) -> Location? {
         if chunks.isEmpty { chunks.append(Chunk()) }
         let chunk = chunkIndex(for: key)
         let position = chunks[chunk].position(notBelow: key)
         if chunks[chunk].holds(key, at: position) {
-            let before = chunks[chunk].place(at: position)
-            if before != place {
-                chunks[chunk].setPlace(place, at: position)
-                tombstones += place == .tombstone ? 1 : -1
+            let before = chunks[chunk].location(at: position)
+            if before != location {
+                chunks[chunk].setLocation(location, at: position)
+                tombstones += location == .tombstone ? 1 : -1
             }
             return before
         }
-        chunks[chunk].insert(key, place, at: position)
+        chunks[chunk].insert(key, location, at: position)
         count += 1
-        if place == .tombstone { tombstones += 1 }
-        if chunks[chunk].count > KeyIndex.largestChunk { chunks.insert(chunks[chunk].splitUpperHalf(), at: chunk + 1) }
+        if location == .tombstone { tombstones += 1 }
+        if chunks[chunk].count > KeyIndex.maximumChunkKeys {
+            chunks.insert(chunks[chunk].splitUpperHalf(), at: chunk + 1)
+        }
         return nil
     }
 
     /// - Returns: the location of the removed key, if it was present.
     @discardableResult
-    mutating func remove(_ key: Key) -> Place? {
+    mutating func remove(_ key: Key) -> Location? {
         let chunk = chunkIndex(for: key)
         guard chunk < chunks.count else { return nil }
         let position = chunks[chunk].position(notBelow: key)
         guard chunks[chunk].holds(key, at: position) else { return nil }
-        let before = chunks[chunk].place(at: position)
+        let before = chunks[chunk].location(at: position)
         chunks[chunk].remove(at: position)
         count -= 1
         if before == .tombstone { tombstones -= 1 }
@@ -89,14 +91,14 @@ struct KeyIndex {
     }
 
     /// About `limit` keys spread evenly, for estimates.
-    func sample(_ limit: Int) -> [(key: Key, place: Place)] {
+    func sample(_ limit: Int) -> [(key: Key, location: Location)] {
         guard count > 0, limit > 0 else { return [] }
         let step = max(1, chunks.count / limit)
         return stride(from: 0, to: chunks.count, by: step).flatMap { index in
             let chunk = chunks[index]
             let picks = min(chunk.count, max(1, limit / chunks.count))
             let positions = (0..<picks).map { (2 * $0 + 1) * chunk.count / (2 * picks) }
-            return positions.map { (key: chunk.key(at: $0), place: chunk.place(at: $0)) }
+            return positions.map { (key: chunk.key(at: $0), location: chunk.location(at: $0)) }
         }
     }
 
@@ -126,10 +128,10 @@ private struct Chunk {
 
     func key(at position: Int) -> Key { Key(unchecked: Array(bytes[range(position)])) }
 
-    func place(at position: Int) -> KeyIndex.Place { ends[position] & 1 == 0 ? .value : .tombstone }
+    func location(at position: Int) -> KeyIndex.Location { ends[position] & 1 == 0 ? .value : .tombstone }
 
-    mutating func setPlace(_ place: KeyIndex.Place, at position: Int) {
-        ends[position] = ends[position] & ~1 | (place == .tombstone ? 1 : 0)
+    mutating func setLocation(_ location: KeyIndex.Location, at position: Int) {
+        ends[position] = ends[position] & ~1 | (location == .tombstone ? 1 : 0)
     }
 
     /// Negative, zero or positive as the stored key is below, equal to or above `key`.
@@ -159,12 +161,12 @@ private struct Chunk {
         return low
     }
 
-    mutating func insert(_ key: Key, _ place: KeyIndex.Place, at position: Int) {
+    mutating func insert(_ key: Key, _ location: KeyIndex.Location, at position: Int) {
         let start = position == 0 ? 0 : Int(ends[position - 1] >> 1)
         bytes.insert(contentsOf: key.bytes, at: start)
         ends.insert(UInt32(start) << 1, at: position)
         for index in position..<ends.count { ends[index] += UInt32(key.bytes.count) << 1 }
-        setPlace(place, at: position)
+        setLocation(location, at: position)
     }
 
     mutating func remove(at position: Int) {

@@ -169,7 +169,7 @@ final class OpenDirectory: Sendable {
     }
 
     /// The free disk space that is available to this user, in bytes.
-    func free() throws(StorageError) -> UInt64 {
+    func freeBytes() throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard fstatvfs(descriptor, &disk) == 0 else { throw .system(errno, "cannot read statistics", path: path) }
         return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)

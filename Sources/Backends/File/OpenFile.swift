@@ -36,7 +36,7 @@ struct OpenFile: ~Copyable {
     func read(_ count: Int, atMost limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes: [UInt8]
-        if limit <= OpenFile.shortRead {
+        if limit <= OpenFile.maximumStackReadBytes {
             // Copying a buffer into an array costs a third as much as filling the array in a closure, which needs a
             // type lookup at run time.
             bytes = withUnsafeTemporaryAllocation(byteCount: limit, alignment: 8) { buffer in
@@ -52,7 +52,7 @@ struct OpenFile: ~Copyable {
     }
 
     /// The length in bytes up to which reads use a buffer on the stack.
-    private static let shortRead = 4096
+    private static let maximumStackReadBytes = 4096
 
     /// Reads until the buffer has `count` bytes or the file ends.
     /// - Returns: how many bytes were read; an error is left in `code`.
@@ -85,7 +85,7 @@ struct OpenFile: ~Copyable {
     }
 
     /// Truncates the file to `length` bytes.
-    func end(at length: Int) throws(StorageError) {
+    func truncate(at length: Int) throws(StorageError) {
         while ftruncate(descriptor, off_t(length)) != 0 {
             guard errno == EINTR else { throw .system(errno, "cannot truncate a file", path: path) }
         }
@@ -141,7 +141,7 @@ struct OpenFile: ~Copyable {
 
     /// Starts writeback without waiting for it. If many files are to be synced, the first `sync` then commits the file
     /// system's journal for all of them. This is a hint: only `sync` guarantees durability and reports errors.
-    func startWriting() {
+    func startWriteback() {
         _ = sync_file_range(descriptor, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
     }
 
@@ -161,36 +161,36 @@ struct OpenFile: ~Copyable {
 
 extension StorageError {
     /// Converts the error of a failed system call to the error that the backend contract specifies.
-    static func system(_ code: Int32, _ doing: String, path: String) -> StorageError {
+    static func system(_ code: Int32, _ action: String, path: String) -> StorageError {
         let cause = String(cString: strerror(code))
         switch code {
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full or has no inodes left; free some space or inodes. No data was lost",
+                .full, "\(action): the disk is full or has no inodes left; free some space or inodes. No data was lost",
                 cause: cause,
                 path: path)
         case EFBIG:
             return StorageError(
-                .full, "\(doing): the file size limit was reached; raise the limit (ulimit -f, LimitFSIZE)",
+                .full, "\(action): the file size limit was reached; raise the limit (ulimit -f, LimitFSIZE)",
                 cause: cause,
                 path: path)
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): permission denied; check the directory's owner, mode and mount options",
+                .readOnly, "\(action): permission denied; check the directory's owner, mode and mount options",
                 cause: cause,
                 path: path)
         case EMFILE, ENFILE:
             return StorageError(
-                .io, "\(doing): too many open files; raise the limit (ulimit -n)", cause: cause, path: path)
+                .io, "\(action): too many open files; raise the limit (ulimit -n)", cause: cause, path: path)
         case ENOTSUP:
             return StorageError(
                 .unsupported,
                 """
-                \(doing): this file system does not support user extended attributes; put the directory on ext4, \
+                \(action): this file system does not support user extended attributes; put the directory on ext4, \
                 XFS or Btrfs, or use the sqlite or lmdb backend
                 """, cause: cause, path: path)
         default:
-            return StorageError(.io, doing, cause: cause, path: path)
+            return StorageError(.io, action, cause: cause, path: path)
         }
     }
 }

@@ -7,7 +7,7 @@ struct SpareFiles {
     static let limit = 16_384
     /// The maximum disk usage of a spare file, in bytes. Larger files are removed, so that all spare files together
     /// take at most 128 MiB.
-    static let longest = 8_192
+    static let maximumFileBytes = 8_192
 
     private var names: [String] = []
     /// The number of names at the front of `names` that are taken.

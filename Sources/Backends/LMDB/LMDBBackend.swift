@@ -17,7 +17,7 @@ public final class LMDBBackend: StorageBackend {
         type: "lmdb", summary: "memory-mapped B+tree: the fastest reads", declaring: [mapOption]
     ) { context throws(StorageError) in
         try LMDBBackend(context)
-    }.owning(.named(fileNames))
+    }.withFiles(.named(fileNames))
 
     private static let fileNames: Set = ["data.mdb", "lock.mdb"]
 

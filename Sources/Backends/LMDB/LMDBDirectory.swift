@@ -17,15 +17,15 @@ struct LMDBDirectory: Sendable {
 
     /// Registers the directory.
     /// - Throws: `.inUse` if it is already open, `.io` or `.readOnly` if it can't be used.
-    init(claiming path: String) throws(StorageError) {
+    init(registering path: String) throws(StorageError) {
         var status = stat()
         guard stat(path, &status) == 0, access(path, W_OK) == 0 else {
             throw LMDBError(code: errno).storageError("cannot open the directory", path: path)
         }
         let identity = Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
-        let table = LMDBDirectory.table(in: path)
+        let readerTableIdentity = LMDBDirectory.readerTableIdentity(in: path)
         let isFree = LMDBDirectory.open.withLock { open in
-            if let table, open.contains(table) { return false }
+            if let readerTableIdentity, open.contains(readerTableIdentity) { return false }
             return open.insert(identity).inserted
         }
         guard isFree else {
@@ -52,7 +52,7 @@ struct LMDBDirectory: Sendable {
         Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     }
 
-    private static func table(in path: String) -> Identity? {
+    private static func readerTableIdentity(in path: String) -> Identity? {
         var status = stat()
         guard stat("\(path)/lock.mdb", &status) == 0 else { return nil }
         return Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
@@ -61,7 +61,9 @@ struct LMDBDirectory: Sendable {
     /// Unregisters the directory of an environment that can't be closed. The reader table (`lock.mdb`) stays
     /// registered, so the directory can be opened again only after its files have been moved away.
     func abandon(_ path: String) {
-        if let table = LMDBDirectory.table(in: path) { LMDBDirectory.open.withLock { _ = $0.insert(table) } }
+        if let readerTableIdentity = LMDBDirectory.readerTableIdentity(in: path) {
+            LMDBDirectory.open.withLock { _ = $0.insert(readerTableIdentity) }
+        }
         release()
     }
 

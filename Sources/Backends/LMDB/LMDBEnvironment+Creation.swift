@@ -33,12 +33,12 @@ extension LMDBEnvironment {
     }
 
     /// The approximate length that LMDB gives its reader table.
-    private static let tableBytes = 12 << 10
+    private static let readerTableBytes = 12 << 10
 
     /// Allocates disk space for the reader table. LMDB maps the file, so each page would otherwise be allocated only
     /// when it is first modified. On a full disk, that would crash the process (SIGBUS).
     /// - Throws: `ENOSPC`.
-    static func prepareTable(_ path: String) throws(LMDBError) {
+    static func prepareReaderTable(_ path: String) throws(LMDBError) {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LMDBError(code: errno) }
         defer { close(descriptor) }
@@ -51,9 +51,9 @@ extension LMDBEnvironment {
         guard fcntl(descriptor, F_SETLK, &lock) == 0 else { return }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw LMDBError(code: errno) }
-        let isWhole = status.st_size > 0 && Int(status.st_blocks) * 512 >= Int(status.st_size)
-        guard kv_write_in_place(descriptor) != 0 || !isWhole else { return }
-        let zeros = [UInt8](repeating: 0, count: max(tableBytes, Int(status.st_size)))
+        let isFullyAllocated = status.st_size > 0 && Int(status.st_blocks) * 512 >= Int(status.st_size)
+        guard kv_write_in_place(descriptor) != 0 || !isFullyAllocated else { return }
+        let zeros = [UInt8](repeating: 0, count: max(readerTableBytes, Int(status.st_size)))
         guard pwrite(descriptor, zeros, zeros.count, 0) == zeros.count else {
             // A partial write means that there was no space for the rest.
             throw LMDBError(code: errno == EDQUOT ? EDQUOT : ENOSPC)

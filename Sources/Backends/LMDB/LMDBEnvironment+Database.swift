@@ -5,7 +5,7 @@ import KVProtocols
 extension LMDBEnvironment {
     /// The name of the separate metadata database of the first storage format. Its root is an entry in the unnamed
     /// database.
-    private static let firstMetadataName = "metadata"
+    private static let legacyMetadataName = "metadata"
 
     /// Opens the unnamed database. A database in the first format is migrated atomically to the current format.
     static func openDatabase(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
@@ -17,16 +17,16 @@ extension LMDBEnvironment {
                 guard error.isMapFull else { throw error }
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
-                try LMDBError.check(mdb_env_set_mapsize(environment, grown(information.me_mapsize)))
+                try LMDBError.check(mdb_env_set_mapsize(environment, grownMapSize(information.me_mapsize)))
             }
         }
     }
 
     /// The size to which a map of `size` bytes grows.
-    static func grown(_ size: Int) -> Int { size + min(size, largestMapStep) }
+    static func grownMapSize(_ size: Int) -> Int { size + min(size, largestMapStep) }
 
     private static func attemptToOpen(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
-        if let database = try openPresent(environment) { return database }
+        if let database = try openIfCurrentFormat(environment) { return database }
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, 0, &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
@@ -44,7 +44,7 @@ extension LMDBEnvironment {
 
     /// Opens the database without writing; `nil` if it is in the first format. A database with unreadable pages is
     /// assumed to be in the current format, because the first format is old, and the readable part is still useful.
-    private static func openPresent(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi? {
+    private static func openIfCurrentFormat(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi? {
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
@@ -53,10 +53,10 @@ extension LMDBEnvironment {
         // other program has it open, and a commit with a stale transaction number would corrupt the database.
         var information = MDB_envinfo()
         try LMDBError.check(mdb_env_info(environment, &information))
-        guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleTable }
+        guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleReaderTable }
         var database: MDB_dbi = 0
         try LMDBError.check(mdb_dbi_open(transaction, nil, 0, &database))
-        let code = Array(firstMetadataName.utf8).withValue { key in
+        let code = Array(legacyMetadataName.utf8).withValue { key in
             var value = MDB_val()
             return kv_guarded_get(LMDBGuard.key, transaction, database, &key, &value, 0)
         }
@@ -67,7 +67,7 @@ extension LMDBEnvironment {
 
     private static func moveMetadata(_ transaction: OpaquePointer, to database: MDB_dbi) throws(LMDBError) {
         var old: MDB_dbi = 0
-        let code = mdb_dbi_open(transaction, firstMetadataName, 0, &old)
+        let code = mdb_dbi_open(transaction, legacyMetadataName, 0, &old)
         if code == MDB_NOTFOUND { return }
         try LMDBError.check(code)
         // The entries are copied before anything is written, because a write may reuse the page that LMDB's pointers
@@ -76,7 +76,7 @@ extension LMDBEnvironment {
         let cursor = try LMDBCursor(transaction, old)
         var found = try [0 as UInt8].withValue { key throws(LMDBError) in try cursor.seek(notBelow: &key) }
         while let (key, value) = found {
-            entries.append((LMDBLayout.metadataMark + Array(key.bytes), Array(value.bytes)))
+            entries.append((LMDBLayout.metadataKeyPrefix + Array(key.bytes), Array(value.bytes)))
             found = try cursor.next()
         }
         cursor.close()

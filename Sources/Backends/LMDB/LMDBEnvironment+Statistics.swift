@@ -34,7 +34,7 @@ extension LMDBEnvironment {
         let pages = try information.pageCount()
         guard tree.isPlausible, list.isPlausible else { throw .inconsistentPages }
         let free = max(0, pages - LMDBEnvironment.metaPageCount - tree.pages - list.pages) * Int(tree.ms_psize)
-        let held = try self.held(transaction, of: free)
+        let pinnedSpace = try self.pinnedSpace(transaction, of: free)
         var statistics = BackendStatistics(
             keys: UInt64(max(0, tree.ms_entries - (try metadataCount(transaction)))),
             bytesOnDisk: UInt64(status.st_blocks) * 512,
@@ -44,13 +44,15 @@ extension LMDBEnvironment {
                 ("pages", UInt64(pages)),
                 ("tree_depth", UInt64(tree.ms_depth)),
                 ("transactions", UInt64(truncatingIfNeeded: information.me_last_txnid)),
-            ], bytesReusable: UInt64(free - held.bytes), notice: held.notice)
+            ], bytesReusable: UInt64(free - pinnedSpace.bytes), notice: pinnedSpace.notice)
         statistics.isKeyCountExact = true
         return statistics
     }
 
     /// The bytes that another program's reader prevents from being reused, with a notice if there are enough to report.
-    private func held(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (bytes: Int, notice: String) {
+    private func pinnedSpace(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (
+        bytes: Int, notice: String
+    ) {
         guard free >= LMDBEnvironment.noticeThresholdBytes,
             let reader = LMDBForeignReader.oldest(in: mdb_txn_env(transaction))
         else { return (0, "") }
@@ -59,7 +61,7 @@ extension LMDBEnvironment {
         return (
             bytes,
             """
-            process \(reader.process) has a long-running read transaction on data.mdb, which prevents reuse of \
+            process \(reader.pid) has a long-running read transaction on data.mdb, which prevents reuse of \
             \(bytes >> 20) MiB; wait for the process to finish, or stop it
             """
         )
@@ -87,8 +89,10 @@ extension LMDBEnvironment {
         let cursor = try LMDBCursor(transaction, database)
         defer { cursor.close() }
         var count = 0
-        var found = try LMDBLayout.metadataMark.withValue { key throws(LMDBError) in try cursor.seek(notBelow: &key) }
-        while let (key, _) = found, key.bytes.starts(with: LMDBLayout.metadataMark) {
+        var found = try LMDBLayout.metadataKeyPrefix.withValue { key throws(LMDBError) in
+            try cursor.seek(notBelow: &key)
+        }
+        while let (key, _) = found, key.bytes.starts(with: LMDBLayout.metadataKeyPrefix) {
             count += 1
             found = try cursor.next()
         }

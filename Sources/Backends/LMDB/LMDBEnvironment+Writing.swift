@@ -56,7 +56,7 @@ extension LMDBEnvironment {
             throw poison("the commit failed", error.code == LMDBError.partialWrite.code ? LMDBError(code: EIO) : error)
         }
         do throws(LMDBError) {
-            try coverFile(of: environment)
+            try extendFileIfNeeded(of: environment)
         } catch {
             throw poison("cannot extend the file", error)
         }
@@ -137,12 +137,12 @@ extension LMDBEnvironment {
 
     /// Extends the file to include its highest page. LMDB does not write that page if one transaction both allocated
     /// and freed it.
-    private func coverFile(of environment: OpaquePointer) throws(LMDBError) {
+    private func extendFileIfNeeded(of environment: OpaquePointer) throws(LMDBError) {
         let end = try LMDBEnvironment.neededBytes(environment)
         // No process truncates the file while it is open, so a length that was verified once needs no second check.
-        guard end > coveredBytes else { return }
+        guard end > verifiedFileLength else { return }
         try LMDBEnvironment.extendFile(of: environment)
-        coveredBytes = end
+        verifiedFileLength = end
     }
 
     /// Extends the file to the number of pages that its meta page records.
@@ -173,10 +173,10 @@ extension LMDBEnvironment {
             do throws(LMDBError) {
                 var information = MDB_envinfo()
                 try LMDBError.check(mdb_env_info(environment, &information))
-                let code = mdb_env_set_mapsize(environment, LMDBEnvironment.grown(information.me_mapsize))
+                let code = mdb_env_set_mapsize(environment, LMDBEnvironment.grownMapSize(information.me_mapsize))
                 // A failed resize leaves no map at all. The old size may still fit into the address space.
                 if code != MDB_SUCCESS {
-                    isBroken = mdb_env_set_mapsize(environment, information.me_mapsize) != MDB_SUCCESS
+                    isUnmapped = mdb_env_set_mapsize(environment, information.me_mapsize) != MDB_SUCCESS
                 }
                 try LMDBError.check(code)
             } catch {

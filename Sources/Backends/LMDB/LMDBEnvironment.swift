@@ -8,9 +8,9 @@ import Glibc
 /// An open LMDB environment, with a small pool of read transactions, one write transaction at a time, and a map that
 /// grows as needed.
 ///
-/// `@unchecked Sendable`: once `init` has returned, `handle` and `isBroken` change only while `writer` and the locks of
-/// all `readers` are held, and are read while `writer` or the lock of one reader is held. `writer` guards
-/// `coveredBytes`, `isFrozen` and `nextReaderCheck`. The rest is constant or atomic.
+/// `@unchecked Sendable`: once `init` has returned, `handle` and `isUnmapped` change only while `writer` and the locks
+/// of all `readers` are held, and are read while `writer` or the lock of one reader is held. `writer` guards
+/// `verifiedFileLength`, `isFrozen` and `nextReaderCheck`. The rest is constant or atomic.
 final class LMDBEnvironment: @unchecked Sendable {
     /// The map doubles until it reaches this size, and then grows in steps of this size.
     static let largestMapStep = 64 << 30
@@ -26,12 +26,12 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// The `MDB_env` pointer; `nil` once the environment is closed.
     var handle: OpaquePointer?
     /// Whether a failed resize has left the environment without a memory map, so that nothing can be read.
-    var isBroken = false
+    var isUnmapped = false
     /// Whether a block could not be read during a write. If so, no more writes are possible and the environment can't
     /// be closed, but reads continue to work. Guarded by `writer`.
     var isFrozen = false
     /// The length in bytes that the file is known to have at least. Guarded by `writer`.
-    var coveredBytes = 0
+    var verifiedFileLength = 0
     /// The time of the next check for the slots of dead readers. Guarded by `writer`.
     var nextReaderCheck = ContinuousClock.now
     let isPoisoned = Atomic<Bool>(false)
@@ -46,7 +46,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     /// - Throws: `.inUse` if this process already has it open, `.damaged` if the file is truncated.
     init(path: String, mapSize: Int) throws(StorageError) {
         self.path = path
-        directory = try LMDBDirectory(claiming: path)
+        directory = try LMDBDirectory(registering: path)
         do throws(LMDBError) {
             (handle, database) = try LMDBEnvironment.open(path, mapSize: mapSize)
         } catch {
@@ -62,7 +62,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     ) throws(LMDBError) -> (handle: OpaquePointer, database: MDB_dbi) {
         try createIfMissing(path, mapSize: mapSize)
         try LMDBMetaCheck.run(path)
-        try prepareTable(path)
+        try prepareReaderTable(path)
         var created: OpaquePointer?
         try LMDBError.check(mdb_env_create(&created))
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
@@ -95,12 +95,12 @@ final class LMDBEnvironment: @unchecked Sendable {
         _ body: (OpaquePointer) throws(LMDBError) -> Result
     ) throws(StorageError) -> Result {
         // Threads start their search at different readers, so that each thread usually finds its first choice free.
-        let first = LMDBEnvironment.threadNumber % LMDBReaders.count
+        let first = LMDBEnvironment.threadHash % LMDBReaders.count
         let result = try readers.reader(first).pointee.transaction.withLockIfAvailable {
             transaction throws(StorageError) in try read(with: &transaction, body)
         }
         if let result { return result }
-        return try readElsewhere(than: first, body)
+        return try readOnAnotherReader(than: first, body)
     }
 
     /// Looks up a key, and returns the result of `body` for the key and its value; `nil` if the key is absent. `body`
@@ -122,7 +122,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
 
     @inline(never)
-    private func readElsewhere<Result: Sendable>(
+    private func readOnAnotherReader<Result: Sendable>(
         than first: Int, _ body: (OpaquePointer) throws(LMDBError) -> Result
     ) throws(StorageError) -> Result {
         for offset in 1..<LMDBReaders.count {
@@ -187,13 +187,13 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
 
     /// A number that differs between most threads. Thread descriptors are at least a page apart.
-    private static var threadNumber: Int {
+    private static var threadHash: Int {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }
 
     @inline(__always)
     func usableHandle() throws(StorageError) -> OpaquePointer {
-        guard let handle, !isPoisoned.load(ordering: .relaxed), !isBroken else { throw unusable }
+        guard let handle, !isPoisoned.load(ordering: .relaxed), !isUnmapped else { throw unusable }
         return handle
     }
 

@@ -15,7 +15,7 @@ struct LMDBError: Error {
     static let inconsistentPages = LMDBError(code: .min + 1)
 
     static let deleted = LMDBError(code: .min + 2)
-    static let staleTable = LMDBError(code: .min + 3)
+    static let staleReaderTable = LMDBError(code: .min + 3)
     /// Only some bytes of a commit were written, which happens when space runs out.
     static let partialWrite = LMDBError(code: .min + 4)
 
@@ -46,21 +46,21 @@ struct LMDBError: Error {
     }
 
     /// Converts this error to the `StorageError` that the backend contract specifies.
-    func storageError(_ doing: String, path: String) -> StorageError {
+    func storageError(_ action: String, path: String) -> StorageError {
         let text = String(cString: mdb_strerror(code))
         switch code {
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full; free some space. No data was lost", cause: text, path: path
+                .full, "\(action): the disk is full; free some space. No data was lost", cause: text, path: path
             )
         case EFBIG:
             return StorageError(
                 .full,
-                "\(doing): the file size limit was reached; raise the limit (ulimit -f). No data was lost",
+                "\(action): the file size limit was reached; raise the limit (ulimit -f). No data was lost",
                 cause: text, path: path)
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): the directory is not writable; check its owner, mode and mount options",
+                .readOnly, "\(action): the directory is not writable; check its owner, mode and mount options",
                 cause: text,
                 path: path)
         case ENODEV, LMDBError.noSharedMaps.code:
@@ -82,42 +82,42 @@ struct LMDBError: Error {
         case kv_unreadable:
             return StorageError(
                 .damaged,
-                "\(doing): a page of data.mdb is corrupt or unreadable; its records must come from another replica",
+                "\(action): a page of data.mdb is corrupt or unreadable; its records must come from another replica",
                 path: path)
         case LMDBError.deleted.code:
             return StorageError(
                 .damaged,
-                "\(doing): data.mdb was deleted or replaced while in use; if there is no other replica, save a "
+                "\(action): data.mdb was deleted or replaced while in use; if there is no other replica, save a "
                     + "snapshot before stopping the node", path: path)
-        case LMDBError.staleTable.code:
+        case LMDBError.staleReaderTable.code:
             return StorageError(
-                .inUse, "\(doing): another process has an outdated lock.mdb open; stop that process", path: path)
+                .inUse, "\(action): another process has an outdated lock.mdb open; stop that process", path: path)
         case _ where isCorruption:
             return StorageError(
                 .damaged,
                 """
-                \(doing): the database file is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
+                \(action): the database file is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, cause: text, path: path)
         case MDB_INVALID, MDB_VERSION_MISMATCH:
             return StorageError(
-                .foreign, "\(doing): data.mdb was not written by this version of LMDB; use another directory",
+                .foreign, "\(action): data.mdb was not written by this version of LMDB; use another directory",
                 cause: text,
                 path: path)
         case MDB_PANIC:
             return StorageError(
-                .poisoned, "\(doing): an earlier commit failed; restart the node", cause: text, path: path)
+                .poisoned, "\(action): an earlier commit failed; restart the node", cause: text, path: path)
         case MDB_READERS_FULL:
             return StorageError(
-                .io, "\(doing): the LMDB reader table is full; stop other processes that read this environment",
+                .io, "\(action): the LMDB reader table is full; stop other processes that read this environment",
                 cause: text, path: path)
         case MDB_TXN_FULL:
-            return StorageError(.invalid, "\(doing): the batch is too large; split it", cause: text, path: path)
+            return StorageError(.invalid, "\(action): the batch is too large; split it", cause: text, path: path)
         case ENOMEM:
             return StorageError(
-                .io, "\(doing): not enough memory or address space; raise the limit (ulimit -v)", cause: text,
+                .io, "\(action): not enough memory or address space; raise the limit (ulimit -v)", cause: text,
                 path: path)
         default:
-            return StorageError(.io, doing, cause: "\(text) (\(code))", path: path)
+            return StorageError(.io, action, cause: "\(text) (\(code))", path: path)
         }
     }
 }

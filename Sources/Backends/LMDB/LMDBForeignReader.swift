@@ -6,7 +6,7 @@ import Glibc
 /// A read transaction of another program, such as `mdb_copy`. LMDB does not reuse the pages of its snapshot until the
 /// transaction ends.
 struct LMDBForeignReader {
-    var process: Int
+    var pid: Int
     /// The number of the last commit that the reader sees.
     var commit: Int
 
@@ -30,10 +30,10 @@ struct LMDBForeignReader {
     /// reader of this process.
     private init?(_ line: String) {
         let words = line.split(whereSeparator: \.isWhitespace)
-        guard words.count == 3, let process = Int(words[0]), let commit = Int(words[2]), process != Int(getpid()) else {
+        guard words.count == 3, let pid = Int(words[0]), let commit = Int(words[2]), pid != Int(getpid()) else {
             return nil
         }
-        self.process = process
+        self.pid = pid
         self.commit = commit
     }
 }

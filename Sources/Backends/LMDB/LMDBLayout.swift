@@ -72,24 +72,24 @@ enum LMDBLayout {
     // MARK: Metadata
 
     /// The prefix of every metadata key.
-    static let metadataMark: [UInt8] = [0, 0, 0]
+    static let metadataKeyPrefix: [UInt8] = [0, 0, 0]
 
     static func metadataKey(_ scope: MetadataScope, _ name: String) -> [UInt8] {
         switch scope {
-        case .node: metadataMark + [0] + Array(name.utf8)
+        case .node: metadataKeyPrefix + [0] + Array(name.utf8)
         case .partition(let partition): metadataPrefix(partition) + Array(name.utf8)
         }
     }
 
     static func metadataPrefix(_ partition: PartitionID) -> [UInt8] {
-        metadataMark + [
+        metadataKeyPrefix + [
             1, UInt8(truncatingIfNeeded: partition.rawValue >> 8), UInt8(truncatingIfNeeded: partition.rawValue),
         ]
     }
 
-    /// The part of a metadata key that the checksum covers: everything after `metadataMark`, which keys of the first
-    /// storage format did not have.
-    private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataMark.count)) }
+    /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`, which keys of the
+    /// first storage format did not have.
+    private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataKeyPrefix.count)) }
 
     static func metadataValue(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
         let checksum = CRC32C.checksum(checkedPart(key) + value)

@@ -18,7 +18,7 @@ enum LMDBMetaCheck {
         let free: LMDBTree
         let lastPage, commit: UInt64
 
-        var isOfThisLibrary: Bool { magic == 0xBEEF_C0DE && version == 1 }
+        var hasKnownFormat: Bool { magic == 0xBEEF_C0DE && version == 1 }
 
         /// Reads a meta page. Fails if the bytes are missing or unreadable.
         init?(_ file: Int32, at offset: off_t) {
@@ -44,9 +44,9 @@ enum LMDBMetaCheck {
         var status = stat()
         guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
         guard let first = Meta(file, at: 0), let second = Meta(file, at: off_t(first.pageLength)),
-            first.isOfThisLibrary || second.isOfThisLibrary
+            first.hasKnownFormat || second.hasKnownFormat
         else { return }
-        guard first.isOfThisLibrary, second.isOfThisLibrary, first.pageLength == second.pageLength,
+        guard first.hasKnownFormat, second.hasKnownFormat, first.pageLength == second.pageLength,
             512...65_536 ~= first.pageLength
         else { throw .inconsistentPages }
         // Commits alternate between the two pages. Before the first commit, both have the commit number 0, and they are

@@ -24,13 +24,14 @@ struct LMDBPage {
     /// In the first page of an overflow value: how many pages the value occupies.
     var overflowPages: UInt64 { UInt64(load(12) as UInt32) }
 
-    private var end: Int { Int(load(12) as UInt16) }
-    private var beginning: Int { Int(load(14) as UInt16) }
-    var count: Int { (end - LMDBPage.headerLength) / 2 }
+    private var offsetsEnd: Int { Int(load(12) as UInt16) }
+    private var nodesStart: Int { Int(load(14) as UInt16) }
+    var count: Int { (offsetsEnd - LMDBPage.headerLength) / 2 }
 
     /// Whether the header is well formed: the offsets end before the nodes begin.
     var hasValidHeader: Bool {
-        end >= LMDBPage.headerLength && end % 2 == 0 && end <= beginning && beginning <= bytes.count
+        offsetsEnd >= LMDBPage.headerLength && offsetsEnd % 2 == 0 && offsetsEnd <= nodesStart
+            && nodesStart <= bytes.count
     }
 
     private func load<Number: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Number {
@@ -54,7 +55,7 @@ struct LMDBPage {
     /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {
         let start = Int(load(LMDBPage.headerLength + 2 * index) as UInt16)
-        guard start >= beginning, start + LMDBPage.nodeLength <= bytes.count else { return nil }
+        guard start >= nodesStart, start + LMDBPage.nodeLength <= bytes.count else { return nil }
         let flags: UInt16 = load(start + 4)
         let keyStart = start + LMDBPage.nodeLength
         let keyEnd = keyStart + Int(load(start + 6) as UInt16)

@@ -132,18 +132,18 @@ final class LMDBPageCheck {
         for index in 0..<page.count {
             guard let node = page.node(index, isBranch: isBranch) else { throw .inconsistentPages }
             // LMDB never looks at the first key of a branch.
-            if !isBranch || index > 0 { try follow(node.key, isBound: isBranch) }
+            if !isBranch || index > 0 { try checkKeyOrder(node.key, isBound: isBranch) }
             if isBranch { try descend(to: node.child, level: level + 1, of: depth) } else { try check(node) }
         }
     }
 
-    private func follow(_ key: UnsafeRawBufferPointer, isBound: Bool) throws(LMDBError) {
+    private func checkKeyOrder(_ key: UnsafeRawBufferPointer, isBound: Bool) throws(LMDBError) {
         try require(order == .bytes || key.count == LMDBPageCheck.wordLength)
         if let last {
-            let isRight = last.key.withUnsafeBytes { before in
+            let isOrdered = last.key.withUnsafeBytes { before in
                 precedes(before, key) || last.isBound && !isBound && before.elementsEqual(key)
             }
-            try require(isRight)
+            try require(isOrdered)
         }
         last = (Array(key), isBound)
     }

@@ -70,12 +70,12 @@ final class LMDBReaders: @unchecked Sendable {
     /// The number of readers. If more threads read concurrently, the extra threads wait.
     static let count = 16
     /// The stride in bytes: two cache lines, because CPUs fetch them in pairs.
-    private static let distance = 128
+    private static let strideBytes = 128
 
     private let start: UnsafeMutableRawPointer
 
     init() {
-        start = .allocate(byteCount: LMDBReaders.count * LMDBReaders.distance, alignment: LMDBReaders.distance)
+        start = .allocate(byteCount: LMDBReaders.count * LMDBReaders.strideBytes, alignment: LMDBReaders.strideBytes)
         for index in 0..<LMDBReaders.count { reader(index).initialize(to: LMDBReader()) }
     }
 
@@ -88,7 +88,7 @@ final class LMDBReaders: @unchecked Sendable {
     /// - Parameter index: less than `count`.
     @inline(__always)
     func reader(_ index: Int) -> UnsafeMutablePointer<LMDBReader> {
-        (start + index * LMDBReaders.distance).assumingMemoryBound(to: LMDBReader.self)
+        (start + index * LMDBReaders.strideBytes).assumingMemoryBound(to: LMDBReader.self)
     }
 
     /// Ends idle transactions, so that the pages of their snapshots can be reused.

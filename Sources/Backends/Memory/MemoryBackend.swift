@@ -12,7 +12,7 @@ public final class MemoryBackend: StorageBackend {
         type: "memory", summary: "in memory only, for tests: data is lost when the process exits", declaring: [],
         describe: { _ in BackendDescription(durable: false) },
         open: { context in MemoryBackend(partitions: context.partitions) }
-    ).owning(.named([]))
+    ).withFiles(.named([]))
 
     /// The backend is not durable, but has atomic batches and ordered scans.
     public let capabilities = BackendCapabilities(

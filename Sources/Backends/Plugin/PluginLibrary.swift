@@ -73,12 +73,13 @@ struct PluginLibrary: Sendable {
         let table = try PluginLibrary.table(PluginLibrary.symbol(handle, name), name)
         func unusable(_ what: String) -> StorageError { PluginLibrary.unusable(name, what) }
         guard let functions = Functions(table) else { throw unusable("its table lacks a required function") }
-        guard let type = PluginText.bounded(table.type, 32), PluginText.isWord(type) else {
+        guard let type = PluginText.bounded(table.type, 32), PluginText.isIdentifier(type) else {
             throw unusable("its type is not 1 to 32 bytes of a-z0-9_")
         }
         let longest = table.maximum_value_length
-        guard longest >= PluginLibrary.leastValueLength else {
-            throw unusable("it stores values of at most \(longest) bytes; \(PluginLibrary.leastValueLength) are needed")
+        guard longest >= PluginLibrary.minimumValueLimit else {
+            throw unusable(
+                "it stores values of at most \(longest) bytes; \(PluginLibrary.minimumValueLimit) are needed")
         }
         func has(_ flag: Int) -> Bool { table.capabilities & UInt64(flag) != 0 }
         self.name = name
@@ -95,7 +96,7 @@ struct PluginLibrary: Sendable {
     }
 
     /// The lowest value limit that a plugin may have: 1 MiB, which every cluster may store, plus space for the header.
-    private static let leastValueLength = UInt64(1 << 20 + 64)
+    private static let minimumValueLimit = UInt64(1 << 20 + 64)
 
     private static func load(_ name: String) throws(StorageError) -> UnsafeMutableRawPointer {
         guard 1...4095 ~= name.utf8.count, !name.utf8.contains(0) else {

@@ -8,14 +8,14 @@ enum PluginOpening {
         _ library: PluginLibrary, _ context: BackendContext
     ) throws(StorageError) -> (handle: OpaquePointer, secrets: [String]) {
         let options = context.options.filter { $0.key != PluginBackend.libraryOption }.sorted { $0.key < $1.key }
-        var texts = Texts()
+        var texts = CStringBuffer()
         let path = try texts.append(context.path, "the path of the data directory")
-        var places: [(name: Int, value: Int)] = []
+        var offsets: [(name: Int, value: Int)] = []
         var declarations: [OptionDeclaration] = []
         if let entry = library.options, !options.isEmpty { declarations = try PluginOptions.read(entry) ?? [] }
         for (name, given) in options {
             let value: OptionValue = declarations.first { $0.name == name }?.convertingUnit(of: given) ?? given
-            places.append((try texts.append(name, "an option's name"), try texts.append(value.text, "option \(name)")))
+            offsets.append((try texts.append(name, "an option's name"), try texts.append(value.text, "option \(name)")))
         }
         guard let partitions = UInt32(exactly: context.partitions), 1...Slot.count ~= context.partitions else {
             throw StorageError(
@@ -26,8 +26,8 @@ enum PluginOpening {
         var handle: OpaquePointer?
         let code = texts.bytes.withUnsafeBufferPointer { bytes -> Int32 in
             // The buffer is never empty, because it holds at least the path's terminating NUL.
-            func pointer(_ place: Int) -> UnsafePointer<CChar>? { bytes.baseAddress.map { $0 + place } }
-            let list = places.map { kv_option(name: pointer($0.name), value: pointer($0.value)) }
+            func pointer(_ offset: Int) -> UnsafePointer<CChar>? { bytes.baseAddress.map { $0 + offset } }
+            let list = offsets.map { kv_option(name: pointer($0.name), value: pointer($0.value)) }
             return list.withUnsafeBufferPointer { list in
                 var request = kv_open(
                     path: pointer(path), partitions: partitions, option_count: UInt32(list.count),
@@ -37,8 +37,8 @@ enum PluginOpening {
         }
         guard code == Int32(KV_OK) else {
             throw StorageError(
-                pluginCode: code, error, doing: "cannot open the store", type: library.type, path: context.path
-            ).hiding(secrets)
+                pluginCode: code, error, action: "cannot open the store", type: library.type, path: context.path
+            ).redacting(secrets)
         }
         guard let handle else {
             throw StorageError(
@@ -52,15 +52,15 @@ enum PluginOpening {
     }
 
     /// A buffer of consecutive NUL-terminated strings.
-    private struct Texts {
+    private struct CStringBuffer {
         private(set) var bytes: [CChar] = []
 
         /// - Returns: the offset of the string in the buffer.
         mutating func append(_ text: String, _ what: String) throws(StorageError) -> Int {
             guard !text.utf8.contains(0) else { throw StorageError(.invalid, "\(what) contains a NUL") }
-            let place = bytes.count
+            let offset = bytes.count
             bytes += text.utf8CString
-            return place
+            return offset
         }
     }
 }

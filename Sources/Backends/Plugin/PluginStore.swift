@@ -22,7 +22,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
     /// The prefix of the error message for a result that the interface does not allow.
     var violation: String { "the plugin \(library.type) violates the contract of a backend" }
 
-    func read(_ place: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         struct Sink { let found: (Bytes) -> Void }
         let callback: kv_sink = { $0?.assumingMemoryBound(to: Sink.self).pointee.found($1.buffer) }
         try call("a lookup failed") { error in
@@ -30,7 +30,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
                 var sink = Sink(found: found)
                 return withUnsafeMutablePointer(to: &sink) {
                     library.functions.read(
-                        handle, place.space, place.partition, kv_span(key), maximumBytes, callback, $0, error)
+                        handle, mapID.space, mapID.partition, kv_span(key), maximumBytes, callback, $0, error)
                 }
             }
         }
@@ -58,9 +58,9 @@ final class PluginStore: RawStore, @unchecked Sendable {
         let operations = batch.map { operation in
             var result = kv_operation()
             switch operation {
-            case .write(let place, let key, let value):
+            case .write(let mapID, let key, let value):
                 result.kind = UInt32(value == nil ? KV_DELETE : KV_PUT)
-                (result.space, result.partition, result.key) = (place.space, place.partition, kv_span(key))
+                (result.space, result.partition, result.key) = (mapID.space, mapID.partition, kv_span(key))
                 if let value { result.value = kv_span(value) }
             case .wipe(let partition):
                 (result.kind, result.partition) = (UInt32(KV_WIPE), partition)
@@ -74,15 +74,15 @@ final class PluginStore: RawStore, @unchecked Sendable {
         var found = kv_statistics()
         try call("cannot read statistics") { library.functions.statistics(handle, &found, $0) }
         guard found.figure_count <= UInt32(KV_MAXIMUM_FIGURES) else {
-            throw violated("it reported too many statistics (\(found.figure_count))")
+            throw violationError("it reported too many statistics (\(found.figure_count))")
         }
         let details = withUnsafeBytes(of: found.figures) { bytes in
             bytes.bindMemory(to: kv_figure.self).prefix(Int(found.figure_count)).map {
                 (name: PluginText.field($0.name), value: $0.value)
             }
         }
-        guard details.allSatisfy({ PluginText.isWord($0.name) }) else {
-            throw violated("the name of a statistic does not consist of a-z0-9_")
+        guard details.allSatisfy({ PluginText.isIdentifier($0.name) }) else {
+            throw violationError("the name of a statistic does not consist of a-z0-9_")
         }
         return BackendStatistics(
             keys: found.keys, bytesOnDisk: found.bytes_on_disk, bytesFree: 0, details: details,
@@ -96,14 +96,15 @@ final class PluginStore: RawStore, @unchecked Sendable {
     }
 
     @inline(__always)
-    private func call(_ doing: StaticString, _ body: (UnsafeMutablePointer<kv_error>) -> Int32) throws(StorageError) {
+    private func call(_ action: StaticString, _ body: (UnsafeMutablePointer<kv_error>) -> Int32) throws(StorageError) {
         var error = kv_error()
         let code = body(&error)
         guard code != Int32(KV_OK) else { return }
-        throw StorageError(pluginCode: code, error, doing: "\(doing)", type: library.type, path: path).hiding(secrets)
+        throw StorageError(pluginCode: code, error, action: "\(action)", type: library.type, path: path).redacting(
+            secrets)
     }
 
-    private func violated(_ what: String) -> StorageError {
+    private func violationError(_ what: String) -> StorageError {
         StorageError(.io, "\(violation): \(what); report this to its author", path: path)
     }
 }
@@ -116,8 +117,8 @@ extension kv_span {
     /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. No stored key or
     /// value is empty.
     fileprivate var buffer: UnsafeRawBufferPointer {
-        let isPossible = bytes != nil && 0...Int(Int32.max) ~= count
-        return UnsafeRawBufferPointer(start: bytes, count: isPossible ? count : 0)
+        let isValid = bytes != nil && 0...Int(Int32.max) ~= count
+        return UnsafeRawBufferPointer(start: bytes, count: isValid ? count : 0)
     }
 
     fileprivate init(_ buffer: UnsafeRawBufferPointer) { self.init(bytes: buffer.baseAddress, count: buffer.count) }

@@ -18,7 +18,7 @@ enum PluginText {
     }
 
     /// Whether `text` consists of one or more bytes of `a-z0-9_`.
-    static func isWord(_ text: String) -> Bool {
+    static func isIdentifier(_ text: String) -> Bool {
         !text.isEmpty
             && text.utf8.allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
@@ -34,7 +34,7 @@ enum PluginText {
 
 extension StorageError {
     /// Converts a plugin's error. A code that the interface does not define is treated as `.io`.
-    init(pluginCode code: Int32, _ error: kv_error, doing: String, type: String, path: String) {
+    init(pluginCode code: Int32, _ error: kv_error, action: String, type: String, path: String) {
         let known: Code? =
             switch Int(code) {
             case Int(KV_FULL): .full
@@ -51,7 +51,7 @@ extension StorageError {
         let text = PluginText.field(error.message)
         let cause = PluginText.field(error.cause)
         self.init(
-            known ?? .io, "the plugin \(type): \(doing): \(text.isEmpty ? "no reason given" : text)",
+            known ?? .io, "the plugin \(type): \(action): \(text.isEmpty ? "no reason given" : text)",
             cause: known == nil ? "unknown code \(code)\(cause.isEmpty ? "" : ", \(cause)")" : cause, path: path)
         isTemporary = code == Int32(KV_UNAVAILABLE)
     }

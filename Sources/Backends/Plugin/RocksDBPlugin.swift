@@ -57,7 +57,7 @@ public enum RocksDBPlugin {
                 context.options[BackendFactory.libraryOption] = .string(try library(in: directories).name)
                 return try PluginBackend(context)
             }
-        ).owning(.named(["rocksdb"]))
+        ).withFiles(.named(["rocksdb"]))
     }
 
     private static func library(in directories: [String]) throws(StorageError) -> PluginLibrary {

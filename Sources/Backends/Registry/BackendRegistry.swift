@@ -97,8 +97,8 @@ public enum BackendRegistry {
         type: String, _ context: BackendContext, in list: [BackendFactory] = standard
     ) throws(StorageError) -> any StorageBackend {
         let factory = try factory(type: type, in: list)
-        let isAnyOptionKnown = factory.loadsLibrary
-        let unknown = context.options.keys.filter { !isAnyOptionKnown && !factory.options.contains($0) }.sorted()
+        let acceptsAnyOption = factory.loadsLibrary
+        let unknown = context.options.keys.filter { !acceptsAnyOption && !factory.options.contains($0) }.sorted()
         guard unknown.isEmpty else {
             let known =
                 factory.options.isEmpty
@@ -118,9 +118,9 @@ public enum BackendRegistry {
             guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
                 return backend
             }
-            return try SplittingBackend(backend, partitions: context.partitions, hasBegun: hasSplitValues) {
+            return try SplittingBackend(backend, partitions: context.partitions, wasSplitBefore: hasSplitValues) {
                 () throws(StorageError) in
-                try FolderMarker.noteSplitValues(in: context.path)
+                try FolderMarker.recordSplitValues(in: context.path)
                 return .random(in: .min ... .max)
             }
         } catch {

@@ -29,9 +29,9 @@ public enum FolderMarker {
             var context = context
             // The path may be or contain a symbolic link, which SQLite rejects. Each backend handles links inside the
             // directory itself.
-            if let place = realpath(context.path, nil) {
-                context.path = String(cString: place)
-                free(place)
+            if let resolved = realpath(context.path, nil) {
+                context.path = String(cString: resolved)
+                free(resolved)
             }
             let type = try type?(context) ?? factory.type
             try check(directory: context.path, type: type, partitions: context.partitions)
@@ -57,7 +57,7 @@ public enum FolderMarker {
 
     /// Durably records in the marker that the store contains split values. Does nothing in a directory without a
     /// marker.
-    static func noteSplitValues(in directory: String) throws(StorageError) {
+    static func recordSplitValues(in directory: String) throws(StorageError) {
         guard let found = try contents(directory) else { return }
         try write(format: splitFormat, type: found.type, partitions: found.partitions, in: directory)
     }
@@ -142,16 +142,16 @@ public enum FolderMarker {
         }
     }
 
-    private static func failure(_ doing: String, _ path: String) -> StorageError {
+    private static func failure(_ action: String, _ path: String) -> StorageError {
         let cause = String(cString: strerror(errno))
         switch errno {
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing); check the directory's owner, mode and mount options", cause: cause, path: path)
+                .readOnly, "\(action); check the directory's owner, mode and mount options", cause: cause, path: path)
         case ENOSPC, EDQUOT:
-            return StorageError(.full, "\(doing): the disk is full; free some space", cause: cause, path: path)
+            return StorageError(.full, "\(action): the disk is full; free some space", cause: cause, path: path)
         default:
-            return StorageError(.io, doing, cause: cause, path: path)
+            return StorageError(.io, action, cause: cause, path: path)
         }
     }
 }

@@ -13,7 +13,7 @@ extension SQLiteBackend {
         var statistics = BackendStatistics(
             keys: try number(.count), bytesOnDisk: SQLiteFiles.size(of: file) + log,
             bytesFree: try SQLiteFiles.free(at: path), details: [("log_bytes", log)], bytesReusable: reusable,
-            notice: isLogHeld.load(ordering: .relaxed) ? notice(log) : "")
+            notice: isLogPinned.load(ordering: .relaxed) ? notice(log) : "")
         statistics.isKeyCountExact = true
         return statistics
     }

@@ -21,7 +21,7 @@ public final class SQLiteBackend: StorageBackend {
         declaring: [readersOption]
     ) { context throws(StorageError) in
         try SQLiteBackend(context)
-    }.owning(.named(Set(([""] + SQLiteSchema.sideFileSuffixes).map { SQLiteSchema.fileName + $0 })))
+    }.withFiles(.named(Set(([""] + SQLiteSchema.sideFileSuffixes).map { SQLiteSchema.fileName + $0 })))
 
     private static let readersOption = OptionDeclaration(
         "readers", .integer(1...64), default: .integer(16), summary: "the number of read connections")
@@ -34,7 +34,7 @@ public final class SQLiteBackend: StorageBackend {
     static let pageBytes = 16 << 20
 
     /// The largest store, in bytes, that is migrated in place. The migration blocks writes for a fraction of a second.
-    private static let migrationBytes: UInt64 = 8 << 20
+    private static let maximumMigrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
     let path: String
@@ -44,8 +44,8 @@ public final class SQLiteBackend: StorageBackend {
     private let writer: Mutex<SQLiteWriter?>
     private let readers: [SQLiteReader]
     private let isPoisoned = Atomic<Bool>(false)
-    /// A copy of `SQLiteWriter.isLogHeld`, updated after each batch.
-    let isLogHeld = Atomic<Bool>(false)
+    /// A copy of `SQLiteWriter.isLogPinned`, updated after each batch.
+    let isLogPinned = Atomic<Bool>(false)
     /// Whether the cluster level permits a newer format than the store has.
     private let isFormatOutdated: Atomic<Bool>
     private let advice = SQLiteMigrationAdvice()
@@ -89,7 +89,7 @@ public final class SQLiteBackend: StorageBackend {
     // MARK: Queries
 
     /// A number that differs between most threads. Thread descriptors are at least a page apart.
-    private static var threadNumber: Int {
+    private static var threadHash: Int {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }
 
@@ -101,7 +101,7 @@ public final class SQLiteBackend: StorageBackend {
         rows: (SQLiteStatement) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         try checkPoison()
-        let first = SQLiteBackend.threadNumber % readers.count
+        let first = SQLiteBackend.threadHash % readers.count
         for offset in 0..<readers.count {
             let reader = readers[(first &+ offset) % readers.count]
             let result = try reader.connection.withLockIfAvailable { connection throws(StorageError) in
@@ -163,14 +163,14 @@ public final class SQLiteBackend: StorageBackend {
     }
 
     /// Checkpoints the log if it is long.
-    /// - Parameter empties: whether to truncate the log instead, which frees its disk space.
-    private func checkpoint(_ writer: SQLiteWriter, empties: Bool = false) throws(StorageError) {
+    /// - Parameter truncates: whether to truncate the log instead, which frees its disk space.
+    private func checkpoint(_ writer: SQLiteWriter, truncates: Bool = false) throws(StorageError) {
         do throws(SQLiteError) {
-            if empties { try writer.truncateLog() } else { try writer.checkpointIfLong() }
+            if truncates { try writer.truncateLog() } else { try writer.checkpointIfLong() }
         } catch {
             throw poison("the checkpoint failed", error)
         }
-        isLogHeld.store(writer.isLogHeld, ordering: .relaxed)
+        isLogPinned.store(writer.isLogPinned, ordering: .relaxed)
     }
 
     /// Checkpoints the log outside a batch, because no further batch may come. There are two reasons to do so. A reader
@@ -178,13 +178,13 @@ public final class SQLiteBackend: StorageBackend {
     /// log keeps the space that it once needed, up to `journal_size_limit`, so it is truncated to release that space
     /// for values.
     func checkpointIfNeeded() throws(StorageError) {
-        let isDiskShort = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
-        guard isDiskShort || isLogHeld.load(ordering: .relaxed) else { return }
+        let isLowOnSpace = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
+        guard isLowOnSpace || isLogPinned.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in
             // After a failed sync, it is unknown which parts of the log are on disk, so the log must not be
             // checkpointed into the database.
             try checkPoison()
-            if let writer { try checkpoint(writer, empties: isDiskShort) }
+            if let writer { try checkpoint(writer, truncates: isLowOnSpace) }
         }
     }
 
@@ -240,7 +240,9 @@ extension SQLiteBackend: UpgradableBackend {
             isFormatOutdated.store(true, ordering: .relaxed)
             // The copy is written to the log, and from there to the database.
             let bytes = try usedBytes()
-            guard bytes <= SQLiteBackend.migrationBytes, try SQLiteFiles.free(at: path) >= 3 * bytes else { return }
+            guard bytes <= SQLiteBackend.maximumMigrationBytes, try SQLiteFiles.free(at: path) >= 3 * bytes else {
+                return
+            }
             do throws(SQLiteWriter.Failure) {
                 try writer.migrate(to: format)
             } catch {

@@ -54,11 +54,11 @@ final class SQLiteConnection: @unchecked Sendable {
         // Only the write connection extends the WAL index.
         methods = if case .writing = mode { kv_require_index_room(opened) } else { nil }
         sqlite3_extended_result_codes(handle, 1)
-        wait(milliseconds: 5000)
+        setBusyTimeout(milliseconds: 5000)
     }
 
     /// Sets how long calls wait for other programs' transactions before they fail with `SQLITE_BUSY`.
-    func wait(milliseconds: Int32) { sqlite3_busy_timeout(handle, milliseconds) }
+    func setBusyTimeout(milliseconds: Int32) { sqlite3_busy_timeout(handle, milliseconds) }
 
     deinit { close() }
 

@@ -9,21 +9,21 @@ struct SQLiteError: Error {
     var code: Int32
     var message: String
     /// The underlying `errno`; 0 if SQLite reports none.
-    var systemNumber: Int32
+    var systemErrno: Int32
 
     init(code: Int32, connection: OpaquePointer?) {
         self.code = code
         // SQLite keeps the number of the last system error even after another kind of error.
         let isSystemError = [SQLITE_IOERR, SQLITE_CANTOPEN].contains(code & 0xFF)
-        let ofLog = connection.map { code == SQLiteError.failedWrite ? kv_log_errno($0) : 0 } ?? 0
-        systemNumber = connection.map { ofLog == 0 && isSystemError ? sqlite3_system_errno($0) : ofLog } ?? 0
+        let logErrno = connection.map { code == SQLiteError.failedWrite ? kv_log_errno($0) : 0 } ?? 0
+        systemErrno = connection.map { logErrno == 0 && isSystemError ? sqlite3_system_errno($0) : logErrno } ?? 0
         message = connection.map { String(cString: sqlite3_errmsg($0)) } ?? String(cString: sqlite3_errstr(code))
     }
 
     var primaryCode: Int32 { code & 0xFF }
 
     /// SQLite's message, with its error code and the system's.
-    var cause: String { "\(message) (\(code)\(systemNumber == 0 ? "" : ", errno \(systemNumber)"))" }
+    var cause: String { "\(message) (\(code)\(systemErrno == 0 ? "" : ", errno \(systemErrno)"))" }
 
     /// `SQLITE_IOERR_SHMSIZE`, a macro that Swift can't import: there is no space to grow the WAL index.
     private static let noSpaceForIndex = SQLITE_IOERR | 19 << 8
@@ -43,7 +43,7 @@ struct SQLiteError: Error {
     var isDiskFull: Bool {
         if isFailedSync { return false }
         return primaryCode == SQLITE_FULL || code == SQLiteError.noSpaceForIndex
-            || [ENOSPC, EDQUOT, EFBIG].contains(systemNumber)
+            || [ENOSPC, EDQUOT, EFBIG].contains(systemErrno)
     }
 
     /// Whether another program's transaction blocked the call, which is temporary.
@@ -61,43 +61,43 @@ struct SQLiteError: Error {
     }
 
     /// Converts this error to the `StorageError` that the backend contract specifies.
-    func storageError(_ doing: String, path: String) -> StorageError {
+    func storageError(_ action: String, path: String) -> StorageError {
         switch isDiskFull ? SQLITE_FULL : primaryCode {
         case SQLITE_FULL:
             let remedy =
-                systemNumber == EFBIG
+                systemErrno == EFBIG
                 ? "the file size limit was reached; raise the limit (ulimit -f)" : "the disk is full; free some space"
-            return StorageError(.full, "\(doing): \(remedy). No data was lost", cause: cause, path: path)
+            return StorageError(.full, "\(action): \(remedy). No data was lost", cause: cause, path: path)
         case SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH:
             return StorageError(
-                .readOnly, "\(doing): the database is not writable; check its owner, mode and mount options",
+                .readOnly, "\(action): the database is not writable; check its owner, mode and mount options",
                 cause: cause, path: path)
         case _ where isCorruption:
             return StorageError(
                 .damaged,
                 """
-                \(doing): the database is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
+                \(action): the database is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, cause: cause, path: path)
         case SQLITE_NOTADB:
             return StorageError(
                 .damaged,
                 """
-                \(doing): the file is not an SQLite database; restore the data directory, or \
+                \(action): the file is not an SQLite database; restore the data directory, or \
                 \(StorageError.rebuildAdvice)
                 """, cause: cause, path: path)
         case SQLITE_BUSY, SQLITE_LOCKED:
             return StorageError(
                 .inUse,
                 """
-                \(doing): another process, such as a sqlite3 shell, has an open transaction on the database; run \
+                \(action): another process, such as a sqlite3 shell, has an open transaction on the database; run \
                 COMMIT or ROLLBACK there, or stop that process
                 """, cause: cause, path: path)
-        case _ where code == SQLiteError.failedMap && systemNumber != ENOMEM:
+        case _ where code == SQLiteError.failedMap && systemErrno != ENOMEM:
             return .noSharedMaps(cause: cause, path: path)
         case SQLITE_TOOBIG:
-            return StorageError(.invalid, "\(doing): a value is too long for SQLite", cause: cause, path: path)
+            return StorageError(.invalid, "\(action): a value is too long for SQLite", cause: cause, path: path)
         default:
-            return StorageError(.io, doing, cause: cause, path: path)
+            return StorageError(.io, action, cause: cause, path: path)
         }
     }
 }

@@ -17,23 +17,23 @@ enum SQLiteFiles {
     }
 
     /// Converts the error of a failed system call to the error that the backend contract specifies.
-    static func failure(_ number: Int32, _ doing: String, path: String) -> StorageError {
+    static func failure(_ number: Int32, _ action: String, path: String) -> StorageError {
         let cause = String(cString: strerror(number))
         switch number {
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): the directory is not writable; check its owner, mode and mount options",
+                .readOnly, "\(action): the directory is not writable; check its owner, mode and mount options",
                 cause: cause,
                 path: path)
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full; free some space and restart", cause: cause, path: path)
+                .full, "\(action): the disk is full; free some space and restart", cause: cause, path: path)
         case ELOOP:
             return StorageError(
-                .foreign, "\(doing): it is a symbolic link; replace the link with the file itself", cause: cause,
+                .foreign, "\(action): it is a symbolic link; replace the link with the file itself", cause: cause,
                 path: path)
         default:
-            return StorageError(.io, doing, cause: cause, path: path)
+            return StorageError(.io, action, cause: cause, path: path)
         }
     }
 

@@ -20,7 +20,7 @@ enum SQLiteFormat: Int64 {
     ///
     /// `value` is NULL for a tombstone. It is the last column, so that a scan without values needn't load it. Counters
     /// beyond 2^63 appear negative, because SQLite has no unsigned integers.
-    var creation: String {
+    var creationSQL: String {
         """
         CREATE TABLE records (
             partition INTEGER NOT NULL,
@@ -39,11 +39,11 @@ enum SQLiteFormat: Int64 {
 
     /// The SQL that moves the records of another format into this one, unchanged. It must run in a transaction. With
     /// `legacy_alter_table`, views that a user added keep pointing at `records` after the rename.
-    var migration: String {
+    var migrationSQL: String {
         """
         PRAGMA legacy_alter_table = 1;
         ALTER TABLE records RENAME TO former_records;
-        \(creation)
+        \(creationSQL)
         INSERT INTO records SELECT * FROM former_records;
         DROP TABLE former_records;
         """

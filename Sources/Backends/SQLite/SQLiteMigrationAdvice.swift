@@ -11,7 +11,7 @@ final class SQLiteMigrationAdvice: Sendable {
         SELECT 100 * total(CASE WHEN bytes > 1000 THEN max(bytes, 4096) END) / total(bytes) FROM (
             SELECT 20 + length(key) + ifnull(length(value), 0) AS bytes FROM records LIMIT 4096)
         """
-    private static let leastPercent: UInt64 = 25
+    private static let minimumOverflowPercent: UInt64 = 25
 
     private let latest = Mutex<(bytes: UInt64, gains: Bool)>((0, false))
 
@@ -23,7 +23,9 @@ final class SQLiteMigrationAdvice: Sendable {
     func gains(bytes: UInt64, overflowPercent: () -> UInt64?) -> Bool {
         latest.withLock { latest in
             if max(bytes, latest.bytes) - min(bytes, latest.bytes) > latest.bytes / 8 {
-                latest = (bytes, overflowPercent().map { $0 >= SQLiteMigrationAdvice.leastPercent } ?? latest.gains)
+                latest = (
+                    bytes, overflowPercent().map { $0 >= SQLiteMigrationAdvice.minimumOverflowPercent } ?? latest.gains
+                )
             }
             return latest.gains
         }

@@ -42,7 +42,7 @@ enum SQLiteSchema {
                 PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0; PRAGMA secure_delete = FAST;
                 """)
             if try connection.integer("SELECT COUNT(*) FROM sqlite_schema") == 0 {
-                try connection.execute("BEGIN IMMEDIATE; \(new.creation) \(tables) COMMIT;")
+                try connection.execute("BEGIN IMMEDIATE; \(new.creationSQL) \(tables) COMMIT;")
             }
             // The log or its index may be open for reading only, which only a write reveals.
             try connection.execute("BEGIN IMMEDIATE; COMMIT;")

@@ -31,14 +31,14 @@ extension SQLiteWriter {
     /// follow overwrites, so the previous put determines which statement is tried first. An update is cheaper for an
     /// existing key. The upsert works in both cases, and reports whether it replaced a record.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
-        if replacedLast {
+        if lastPutReplaced {
             try run(connection.statement(.update), partition, key, record)
             if sqlite3_changes(connection.handle) > 0 { return 0 }
         }
-        let before = replaced.pointee
+        let before = replacementCount.pointee
         try run(connection.statement(.put), partition, key, record)
-        replacedLast = replaced.pointee != before
-        return replacedLast ? 0 : 1
+        lastPutReplaced = replacementCount.pointee != before
+        return lastPutReplaced ? 0 : 1
     }
 
     private func run(

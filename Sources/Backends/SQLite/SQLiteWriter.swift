@@ -6,8 +6,8 @@ import KVProtocols
 /// WAL-reset bug, which is fixed only in 3.51.3 and later.
 ///
 /// `@unchecked Sendable`: the writer is held in a `Mutex` and is used only while that lock is held. SQLite calls the
-/// hook that writes `logPages` within a commit, and the function that writes `replaced` within a statement, so both run
-/// under the same lock.
+/// hook that writes `logPages` within a commit, and the function that writes `replacementCount` within a statement, so
+/// both run under the same lock.
 final class SQLiteWriter: @unchecked Sendable {
     /// The log length, in pages, at which a checkpoint copies the log into the database.
     private let checkpointPages: Int32
@@ -23,18 +23,18 @@ final class SQLiteWriter: @unchecked Sendable {
     private let logPages = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
     /// The log length, in pages, at which a checkpoint next waits for readers. It is raised while a long-running reader
     /// blocks the restart, so that not every batch has to wait.
-    private var nextRestart: Int32
+    private var nextRestartPages: Int32
     /// Whether another program has been reading for so long that the log can't restart.
-    var isLogHeld: Bool { nextRestart > restartPages }
+    var isLogPinned: Bool { nextRestartPages > restartPages }
 
     /// The name of an SQL function that returns its argument and counts its calls. The count reveals, within the same
     /// statement, that a put replaced a record, which SQLite itself doesn't report. Only the write connection defines
     /// the function.
     static let replacedFunction = "kv_replaced"
-    /// Whether the last put replaced a record. This is derived from `replaced`, which counts SQLite's calls of
+    /// Whether the last put replaced a record. This is derived from `replacementCount`, which counts SQLite's calls of
     /// `replacedFunction` within a statement.
-    var replacedLast = false
-    let replaced = UnsafeMutablePointer<Int64>.allocate(capacity: 1)
+    var lastPutReplaced = false
+    let replacementCount = UnsafeMutablePointer<Int64>.allocate(capacity: 1)
 
     init(
         _ connection: SQLiteConnection, checkpointPages: Int32 = 4096, restartPages: Int32 = 65536
@@ -42,8 +42,8 @@ final class SQLiteWriter: @unchecked Sendable {
         self.connection = connection
         self.checkpointPages = checkpointPages
         self.restartPages = restartPages
-        nextRestart = restartPages
-        replaced.initialize(to: 0)
+        nextRestartPages = restartPages
+        replacementCount.initialize(to: 0)
         logPages.initialize(to: checkpointPages)
         sqlite3_wal_hook(
             connection.handle,
@@ -53,7 +53,7 @@ final class SQLiteWriter: @unchecked Sendable {
             }, logPages)
         try connection.check(
             sqlite3_create_function_v2(
-                connection.handle, SQLiteWriter.replacedFunction, 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, replaced,
+                connection.handle, SQLiteWriter.replacedFunction, 1, SQLITE_UTF8 | SQLITE_DIRECTONLY, replacementCount,
                 { context, _, arguments in
                     sqlite3_user_data(context)?.assumingMemoryBound(to: Int64.self).pointee += 1
                     sqlite3_result_value(context, arguments?.pointee)
@@ -63,7 +63,7 @@ final class SQLiteWriter: @unchecked Sendable {
     deinit {
         connection.close()
         logPages.deallocate()
-        replaced.deallocate()
+        replacementCount.deallocate()
     }
 
     /// The outcome of a failed batch.
@@ -101,12 +101,12 @@ final class SQLiteWriter: @unchecked Sendable {
     /// Records that the log has restarted, so the next batch is written at its beginning.
     private func resetLogCounters() {
         logPages.pointee = 0
-        nextRestart = restartPages
+        nextRestartPages = restartPages
     }
 
     /// Rewrites the records in another format as one transaction, durable on return.
     func migrate(to format: SQLiteFormat) throws(Failure) {
-        try transaction { () throws(SQLiteError) in try connection.execute(format.migration) }
+        try transaction { () throws(SQLiteError) in try connection.execute(format.migrationSQL) }
         connection.format = format
     }
 
@@ -165,13 +165,13 @@ final class SQLiteWriter: @unchecked Sendable {
     func checkpointIfLong() throws(SQLiteError) {
         let pages = logPages.pointee
         guard pages >= checkpointPages else {
-            nextRestart = restartPages
+            nextRestartPages = restartPages
             return
         }
-        let restarts = pages >= nextRestart
-        let isMoved = try runCheckpoint(restarts ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
+        let restarts = pages >= nextRestartPages
+        let isCheckpointed = try runCheckpoint(restarts ? SQLITE_CHECKPOINT_RESTART : SQLITE_CHECKPOINT_PASSIVE)
         guard restarts else { return }
-        if isMoved { resetLogCounters() } else { nextRestart = pages + checkpointPages }
+        if isCheckpointed { resetLogCounters() } else { nextRestartPages = pages + checkpointPages }
     }
 
     /// Checkpoints the log into the database and truncates it, which frees its disk space. Does nothing if a reader or
@@ -201,8 +201,8 @@ final class SQLiteWriter: @unchecked Sendable {
     /// place.
     /// - Throws: `.inUse` while another program is writing.
     func rewriteLog(of file: String) throws(StorageError) {
-        connection.wait(milliseconds: 1000)
-        defer { connection.wait(milliseconds: SQLiteWriter.busyTimeout) }
+        connection.setBusyTimeout(milliseconds: 1000)
+        defer { connection.setBusyTimeout(milliseconds: SQLiteWriter.busyTimeout) }
         do throws(SQLiteError) {
             if try runCheckpoint(SQLITE_CHECKPOINT_TRUNCATE) { return }
         } catch {

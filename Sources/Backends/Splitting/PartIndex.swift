@@ -8,15 +8,15 @@ struct PartIndex {
 
     var isEmpty: Bool { count == 0 }
 
-    func keys(_ partition: PartitionID, _ owner: UInt64) -> Set<Key> { parts[partition]?[owner] ?? [] }
+    func keys(_ partition: PartitionID, _ ownerHash: UInt64) -> Set<Key> { parts[partition]?[ownerHash] ?? [] }
 
-    mutating func insert(_ key: Key, _ partition: PartitionID, _ owner: UInt64) {
-        if parts[partition, default: [:]][owner, default: []].insert(key).inserted { count += 1 }
+    mutating func insert(_ key: Key, _ partition: PartitionID, _ ownerHash: UInt64) {
+        if parts[partition, default: [:]][ownerHash, default: []].insert(key).inserted { count += 1 }
     }
 
-    mutating func remove(_ key: Key, _ partition: PartitionID, _ owner: UInt64) {
-        if parts[partition]?[owner]?.remove(key) != nil { count -= 1 }
-        if parts[partition]?[owner]?.isEmpty == true { parts[partition]?[owner] = nil }
+    mutating func remove(_ key: Key, _ partition: PartitionID, _ ownerHash: UInt64) {
+        if parts[partition]?[ownerHash]?.remove(key) != nil { count -= 1 }
+        if parts[partition]?[ownerHash]?.isEmpty == true { parts[partition]?[ownerHash] = nil }
     }
 
     mutating func wipe(_ partition: PartitionID) {

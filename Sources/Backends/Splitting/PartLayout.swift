@@ -63,12 +63,12 @@ struct PartLayout: Sendable {
         return Stub(checksum: UInt32(littleEndian: checksum), count: UInt32(littleEndian: count))
     }
 
-    func owner(_ key: Key) -> UInt64 {
+    func ownerHash(_ key: Key) -> UInt64 {
         PartitionDigest.hash(key, .zero, seed: secret.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 
     /// The hash of the key to which a part belongs; `nil` unless `key` is the key of a part.
-    func owner(ofPart key: Key) -> UInt64? {
+    func ownerHash(ofPart key: Key) -> UInt64? {
         guard key.hasPrefix(prefix) else { return nil }
         let digits = key.bytes.dropFirst(prefix.count).prefix { $0 != UInt8(ascii: "/") }
         return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
@@ -77,7 +77,7 @@ struct PartLayout: Sendable {
     /// Returns a function that maps a part's index to its key.
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
         let value = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
-        let start = prefix + "\(String(owner(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8
+        let start = prefix + "\(String(ownerHash(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8
         // The hash tag is needed because a backend may derive the partition from the key. The numbers below a million
         // cover all slots.
         let tag = (0..<1_000_000).first { Key(unchecked: Array("\($0)".utf8)).partition(of: partitions) == partition }

@@ -17,7 +17,7 @@ package final class SplittingBackend: StorageBackend {
     private let backend: any StorageBackend
     private let partitions: Int
     private let partLength: Int
-    private let begin: @Sendable () throws(StorageError) -> UInt64
+    private let beforeFirstSplit: @Sendable () throws(StorageError) -> UInt64
     /// The layout of the parts, which is set before the first part is written.
     private let layout = Mutex<PartLayout?>(nil)
     /// The index of the parts. Its lock is held for the duration of a batch.
@@ -26,21 +26,21 @@ package final class SplittingBackend: StorageBackend {
 
     /// Wraps `backend` and indexes its stored parts. The caller closes `backend` if this throws.
     /// - Parameters:
-    ///   - hasBegun: whether `begin` has been called for this store before.
-    ///   - begin: called before the first value is split. It returns a random number for the store's secret.
+    ///   - wasSplitBefore: whether `beforeFirstSplit` has been called for this store before.
+    ///   - beforeFirstSplit: called before the first value is split. It returns a random number for the store's secret.
     package init(
-        _ backend: any StorageBackend, partitions: Int, hasBegun: Bool = false,
-        begin: @escaping @Sendable () throws(StorageError) -> UInt64
+        _ backend: any StorageBackend, partitions: Int, wasSplitBefore: Bool = false,
+        beforeFirstSplit: @escaping @Sendable () throws(StorageError) -> UInt64
     ) throws(StorageError) {
         self.backend = backend
         self.partitions = partitions
-        self.begin = begin
+        self.beforeFirstSplit = beforeFirstSplit
         var capabilities = backend.capabilities
         partLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
         capabilities.maximumValueLength = Self.longestValue
         self.capabilities = capabilities
         guard let secret = try backend.metadata(.node, Self.secretName) else {
-            if hasBegun { try requireNoParts() }
+            if wasSplitBefore { try requireNoParts() }
             return
         }
         guard secret.count == PartLayout.secretLength else {
@@ -83,7 +83,7 @@ package final class SplittingBackend: StorageBackend {
             while true {
                 let page = try backend.scan(request)
                 for key in page.entries.map(\.key) {
-                    if let owner = layout.owner(ofPart: key) { index.insert(key, partition, owner) }
+                    if let ownerHash = layout.ownerHash(ofPart: key) { index.insert(key, partition, ownerHash) }
                 }
                 guard !page.isLast else { return }
                 request.after = try Self.continuation(of: page, after: request.after)
@@ -103,12 +103,12 @@ package final class SplittingBackend: StorageBackend {
     // MARK: Reading
 
     package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try complete(try backend.read(partition, key), partition, key)
+        try reassemble(try backend.read(partition, key), partition, key)
     }
 
-    private func complete(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+    private func reassemble(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         guard stored?.value?.count == PartLayout.stubLength else { return stored }
-        guard let layout = layout.withLock({ $0 }) else { return try ordinary(stored) }
+        guard let layout = layout.withLock({ $0 }) else { return try requireNotStub(stored) }
         // A batch may be replacing the parts. The last attempt locks out batches, so its failure means corruption.
         if let record = try join(stored, partition, key, layout) { return record }
         if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
@@ -122,7 +122,7 @@ package final class SplittingBackend: StorageBackend {
 
     /// Returns `stored`, which is expected to be an ordinary record.
     /// - Throws: `.damaged` for a stub whose secret is not this store's.
-    private func ordinary(_ stored: Record?) throws(StorageError) -> Record? {
+    private func requireNotStub(_ stored: Record?) throws(StorageError) -> Record? {
         guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
         return stored
     }
@@ -132,7 +132,7 @@ package final class SplittingBackend: StorageBackend {
     private func join(
         _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
     ) throws(StorageError) -> Record?? {
-        guard var record = stored, let stub = layout.stub(in: record) else { return .some(try ordinary(stored)) }
+        guard var record = stored, let stub = layout.stub(in: record) else { return .some(try requireNotStub(stored)) }
         let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
         var value: [UInt8] = []
         for index in 0..<Int(stub.count) {
@@ -154,14 +154,14 @@ package final class SplittingBackend: StorageBackend {
             guard layout != nil || stored.entries.contains(where: { PartLayout.hasSignature($0.record?.value) }) else {
                 return stored
             }
-            let page = try visible(stored, request, layout)
+            let page = try hidingParts(stored, request, layout)
             guard page.entries.isEmpty, !page.isLast, let layout else { return page }
             let last = try Self.continuation(of: stored, after: request.after)
             request.after = last.hasPrefix(layout.prefix) ? max(last, layout.end) : last
         }
     }
 
-    private func visible(_ stored: ScanPage, _ request: ScanRequest, _ layout: PartLayout?) throws(StorageError)
+    private func hidingParts(_ stored: ScanPage, _ request: ScanRequest, _ layout: PartLayout?) throws(StorageError)
         -> ScanPage
     {
         var (entries, bytes) = ([ScanPage.Entry](), 0)
@@ -169,7 +169,7 @@ package final class SplittingBackend: StorageBackend {
             guard bytes < Self.pageBytes else { return ScanPage(entries: entries, isLast: false) }
             if layout?.stub(in: entry.record) != nil || PartLayout.hasSignature(entry.record?.value) {
                 do throws(StorageError) {
-                    guard let record = try complete(entry.record, request.partition, entry.key) else { continue }
+                    guard let record = try reassemble(entry.record, request.partition, entry.key) else { continue }
                     entry.record = record
                     bytes += record.value?.count ?? 0
                 } catch  where error.code == .damaged {
@@ -198,9 +198,9 @@ package final class SplittingBackend: StorageBackend {
             for operation in operations {
                 switch operation {
                 case .put(let partition, let key, _):
-                    if let owner = layout.owner(ofPart: key) { index.insert(key, partition, owner) }
+                    if let ownerHash = layout.ownerHash(ofPart: key) { index.insert(key, partition, ownerHash) }
                 case .purge(let partition, let key):
-                    if let owner = layout.owner(ofPart: key) { index.remove(key, partition, owner) }
+                    if let ownerHash = layout.ownerHash(ofPart: key) { index.remove(key, partition, ownerHash) }
                 case .wipe(let partition): index.wipe(partition)
                 case .metadata: break
                 }
@@ -216,7 +216,7 @@ package final class SplittingBackend: StorageBackend {
 
     private func requireLayout() throws(StorageError) -> PartLayout {
         if let known = layout.withLock({ $0 }) { return known }
-        let secret: [UInt8] = PartLayout.newSecret(try begin())
+        let secret: [UInt8] = PartLayout.newSecret(try beforeFirstSplit())
         try backend.apply([.metadata(.node, Self.secretName, secret)])
         let new = PartLayout(secret: secret, partitions: partitions)
         layout.withLock { $0 = new }
@@ -233,8 +233,8 @@ package final class SplittingBackend: StorageBackend {
         case .put(let id, let name, _), .purge(let id, let name): (partition, key) = (id, name)
         case .metadata, .wipe: return [operation]
         }
-        let owner = layout.owner(key)
-        var obsolete = index.keys(partition, owner)
+        let ownerHash = layout.ownerHash(key)
+        var obsolete = index.keys(partition, ownerHash)
         var operations = [operation]
         if case .put(_, _, let record) = operation, let value = record.value, needsSplit(operation) {
             let parts = stride(from: 0, to: value.count, by: partLength).map { value[$0...].prefix(partLength) }
@@ -243,7 +243,7 @@ package final class SplittingBackend: StorageBackend {
             operations = parts.enumerated().map { number, part in
                 let name = partKey(number)
                 obsolete.remove(name)
-                index.insert(name, partition, owner)
+                index.insert(name, partition, ownerHash)
                 return .put(partition, name, Record(key: name, version: record.version, value: Array(part)))
             }
             let head = Record(

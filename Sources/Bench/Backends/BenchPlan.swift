@@ -81,7 +81,7 @@ package struct BenchCell: Hashable, Sendable {
 
     /// The number of concurrent reader threads. It is capped, because many more threads than CPUs would measure the
     /// system's scheduler.
-    package var readThreads: Int { min(writers, 2 * HostInfo.processors) }
+    package var readThreads: Int { min(writers, 2 * HostInfo.cpuCount) }
 }
 
 /// The result of one contender in one round.

@@ -31,7 +31,7 @@ package struct BenchPlot {
         let height = Double(entries.count) * BenchPlot.rowHeight + 30
         var text = """
             <figure><figcaption>\(HTMLText.escape(caption))</figcaption>
-            <svg viewBox="0 0 \(BenchPlot.place(BenchPlot.width)) \(BenchPlot.place(height))" role="img" \
+            <svg viewBox="0 0 \(BenchPlot.coordinate(BenchPlot.width)) \(BenchPlot.coordinate(height))" role="img" \
             aria-label="\(HTMLText.escape(caption))">
 
             """
@@ -40,26 +40,26 @@ package struct BenchPlot {
             return BenchPlot.labelWidth + share * BenchPlot.plotWidth
         }
         for decade in first...last {
-            let position = BenchPlot.place(x(BenchPlot.power(decade)))
+            let position = BenchPlot.coordinate(x(BenchPlot.power(decade)))
             text +=
-                "<line class=\"grid\" x1=\"\(position)\" x2=\"\(position)\" y1=\"4\" y2=\"\(BenchPlot.place(height - 24))\"/>"
+                "<line class=\"grid\" x1=\"\(position)\" x2=\"\(position)\" y1=\"4\" y2=\"\(BenchPlot.coordinate(height - 24))\"/>"
             text +=
-                "<text class=\"tick\" x=\"\(position)\" y=\"\(BenchPlot.place(height - 8))\" text-anchor=\"middle\">"
+                "<text class=\"tick\" x=\"\(position)\" y=\"\(BenchPlot.coordinate(height - 8))\" text-anchor=\"middle\">"
             text += "\(HTMLText.escape(format(BenchPlot.power(decade))))</text>\n"
         }
         for (row, entry) in entries.enumerated() {
-            let y = BenchPlot.place(Double(row) * BenchPlot.rowHeight + 14)
+            let y = BenchPlot.coordinate(Double(row) * BenchPlot.rowHeight + 14)
             let kind = entry.isBaseline ? "base" : "engine"
             text += "<g class=\"\(kind)\"><title>\(HTMLText.escape(entry.title))</title>"
             text +=
-                "<text class=\"name\" x=\"\(BenchPlot.place(BenchPlot.labelWidth - 10))\" y=\"\(y)\" dy=\"4\" text-anchor=\"end\">"
+                "<text class=\"name\" x=\"\(BenchPlot.coordinate(BenchPlot.labelWidth - 10))\" y=\"\(y)\" dy=\"4\" text-anchor=\"end\">"
             text += "\(HTMLText.escape(entry.label))</text>"
             let known = entry.metrics.filter { $0 > 0 }
             if let from = known.first, let to = known.last {
                 text +=
-                    "<line x1=\"\(BenchPlot.place(x(from)))\" x2=\"\(BenchPlot.place(x(to)))\" y1=\"\(y)\" y2=\"\(y)\"/>"
+                    "<line x1=\"\(BenchPlot.coordinate(x(from)))\" x2=\"\(BenchPlot.coordinate(x(to)))\" y1=\"\(y)\" y2=\"\(y)\"/>"
                 let middle = entry.metrics[entry.mark]
-                if middle > 0 { text += "<circle cx=\"\(BenchPlot.place(x(middle)))\" cy=\"\(y)\" r=\"4\"/>" }
+                if middle > 0 { text += "<circle cx=\"\(BenchPlot.coordinate(x(middle)))\" cy=\"\(y)\" r=\"4\"/>" }
             }
             text += "</g>\n"
         }
@@ -72,7 +72,7 @@ package struct BenchPlot {
         return (first, max(first + 1, Int(log10(high).rounded(.up))))
     }
 
-    private static func place(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
+    private static func coordinate(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
 
     private static func power(_ decade: Int) -> Double {
         var value = 1.0

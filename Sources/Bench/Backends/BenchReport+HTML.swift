@@ -27,17 +27,17 @@ extension BenchReport {
     /// A table of the cost per operation as a multiple of the baseline's cost, with a row for each cell and a column
     /// for each contender that has a baseline.
     private var ratioTable: String {
-        let judged = contenders.filter { $0.baseline != nil }
-        guard !judged.isEmpty else { return "" }
+        let withBaseline = contenders.filter { $0.baseline != nil }
+        guard !withBaseline.isEmpty else { return "" }
         var text =
             "<h2>Cost relative to the baseline</h2><p>Elapsed time per operation divided by the baseline's, "
             + "followed by the same ratio for "
         text +=
             "CPU time. Both are medians of per-round ratios.</p><div class=\"scroll\"><table><tr><th>bytes</th><th>mix</th><th>writers</th>"
-        text += judged.map { "<th>\(HTMLText.escape($0.name))</th>" }.joined() + "</tr>\n"
+        text += withBaseline.map { "<th>\(HTMLText.escape($0.name))</th>" }.joined() + "</tr>\n"
         for cell in cells {
             text += "<tr><td>\(cell.size)</td><td>\(cell.mix.rawValue)</td><td>\(cell.writers)</td>"
-            for contender in judged {
+            for contender in withBaseline {
                 guard let row = rows(of: cell).first(where: { $0.contender == contender.name }),
                     let time = timeRatio(row)
                 else {

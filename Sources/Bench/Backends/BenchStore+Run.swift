@@ -12,7 +12,7 @@ extension BenchStore {
                 return workload.puts(next..<end)
             }
         case .overwrite:
-            return try write(plan) { workload in workload.puts(workload.choice(cell.writers)) }
+            return try write(plan) { workload in workload.puts(workload.randomIndexes(cell.writers)) }
         case .delete:
             // Each writer count deletes its own share of the keys.
             let parts = plan.writers.count
@@ -46,11 +46,11 @@ extension BenchStore {
     }
 
     func apply(_ batch: [StorageOperation], _ result: inout BenchResult) throws(StorageError) {
-        let worked = BenchClock.threadTime()
+        let cpuStart = BenchClock.threadTime()
         let start = BenchClock.now()
         try target.apply(batch)
         let elapsed = BenchClock.now() - start
-        result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+        result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
         result.seconds += Double(elapsed) / 1e9
         result.operations += batch.count
         // The caller of any operation waits for the whole batch.
@@ -65,7 +65,7 @@ extension BenchStore {
         let reader = try target.reader()
         let share = max(1, cell.writers / 2)
         while result.seconds < plan.seconds, result.operations < plan.operations {
-            let worked = BenchClock.threadTime()
+            let cpuStart = BenchClock.threadTime()
             for _ in 0..<share {
                 let index = workload.random.below(workload.count)
                 let start = BenchClock.now()
@@ -74,9 +74,9 @@ extension BenchStore {
                 result.seconds += Double(elapsed) / 1e9
                 result.latency.record(elapsed)
             }
-            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
             result.operations += share
-            try apply(workload.puts(workload.choice(share)), &result)
+            try apply(workload.puts(workload.randomIndexes(share)), &result)
         }
         return result
     }
@@ -111,7 +111,7 @@ struct ReadLoop: Sendable {
     /// The number of reads that are timed together, because reading the clock costs a tenth as much as a fast read.
     private static let run = 256
     /// The number of individually timed reads after each group of reads, for the percentiles.
-    private static let singles = 16
+    private static let individuallyTimedReads = 16
 
     let keys: BenchKeys
     let values: BenchValues
@@ -133,14 +133,14 @@ struct ReadLoop: Sendable {
     mutating func reads(_ reader: any BenchReader) throws(StorageError) {
         while shouldContinue {
             let count = min(ReadLoop.run, operations - result.operations)
-            let worked = BenchClock.threadTime()
+            let cpuStart = BenchClock.threadTime()
             let start = BenchClock.now()
             for _ in 0..<count { try read(reader) }
             let elapsed = BenchClock.now() - start
-            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += count
-            for _ in 0..<ReadLoop.singles {
+            for _ in 0..<ReadLoop.individuallyTimedReads {
                 let start = BenchClock.now()
                 try read(reader)
                 result.latency.record(BenchClock.now() - start)
@@ -160,7 +160,7 @@ struct ReadLoop: Sendable {
     private mutating func read(_ reader: any BenchReader) throws(StorageError) {
         let index = random.below(keys.keys.count)
         let found = try reader.read(keys.partitions[index], keys.keys[index])
-        guard found == values.length(index) else { throw ReadLoop.lost(keys.keys[index]) }
+        guard found == values.length(index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
     }
 
     mutating func scans(_ reader: any BenchReader) throws(StorageError) {
@@ -168,15 +168,15 @@ struct ReadLoop: Sendable {
             let index = random.below(keys.keys.count)
             let request = ScanRequest(
                 partition: keys.partitions[index], after: keys.keys[index], limit: BenchPlan.pageEntries)
-            let worked = BenchClock.threadTime()
+            let cpuStart = BenchClock.threadTime()
             let start = BenchClock.now()
             let found = try reader.scan(request)
             let elapsed = BenchClock.now() - start
-            result.cpuSeconds += Double(BenchClock.threadTime() - worked) / 1e9
+            result.cpuSeconds += Double(BenchClock.threadTime() - cpuStart) / 1e9
             result.seconds += Double(elapsed) / 1e9
             result.operations += 1
             result.latency.record(elapsed)
-            guard found == expected(after: index) else { throw ReadLoop.lost(keys.keys[index]) }
+            guard found == expected(after: index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
         }
     }
 
@@ -191,7 +191,7 @@ struct ReadLoop: Sendable {
         return end - index - 1
     }
 
-    private static func lost(_ key: Key) -> StorageError {
+    private static func lostRecordsError(_ key: Key) -> StorageError {
         StorageError(.damaged, "a store lost records during the benchmark, at key \(key)")
     }
 }

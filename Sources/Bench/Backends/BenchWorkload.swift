@@ -76,7 +76,7 @@ struct BenchWorkload: Sendable {
     }
 
     /// Chooses up to `count` distinct keys at random, in ascending order.
-    mutating func choice(_ count: Int) -> [Int] {
+    mutating func randomIndexes(_ count: Int) -> [Int] {
         var chosen: Set<Int> = []
         for _ in 0..<count { chosen.insert(random.below(self.count)) }
         return chosen.sorted()

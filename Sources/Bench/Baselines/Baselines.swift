@@ -20,7 +20,7 @@ package enum Baselines {
                 """,
                 "openat, fgetxattr, read, close; scans are given the sorted names"
             ) {
-                directory, checks throws(StorageError) in try RawFiles(directory, checks: checks)
+                directory, verifiesReads throws(StorageError) in try RawFiles(directory, verifiesReads: verifiesReads)
             }
         #if SQLite
         case "sqlite":
@@ -28,7 +28,7 @@ package enum Baselines {
                 type, "BEGIN IMMEDIATE, a prepared INSERT OR REPLACE per record, COMMIT; WAL, synchronous=FULL",
                 "a prepared SELECT, with one connection per thread"
             ) {
-                directory, checks throws(StorageError) in try RawSQLite(directory, checks: checks)
+                directory, verifiesReads throws(StorageError) in try RawSQLite(directory, verifiesReads: verifiesReads)
             }
         #endif
         #if LMDB
@@ -37,7 +37,7 @@ package enum Baselines {
                 type, "mdb_txn_begin, mdb_cursor_put with MDB_RESERVE per record, mdb_txn_commit; default sync mode",
                 "mdb_txn_renew, mdb_get, mdb_txn_reset, with one transaction per thread"
             ) {
-                directory, checks throws(StorageError) in try RawLMDB(directory, checks: checks)
+                directory, verifiesReads throws(StorageError) in try RawLMDB(directory, verifiesReads: verifiesReads)
             }
         #endif
         default: []

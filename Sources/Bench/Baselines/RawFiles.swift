@@ -11,15 +11,15 @@ final class RawFiles: BenchTarget {
     static let attribute = "user.kv.record"
 
     private let directory: String
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let values: Int32
     private let temporary: Int32
     /// The sorted keys of each partition, built by `prepareScans`.
     private let names = Mutex<[PartitionID: [Key]]>([:])
 
-    init(_ directory: String, checks: Bool) throws(StorageError) {
+    init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         self.directory = directory
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         values = openDirectory(directory)
         try RawFiles.check(values, "open", directory)
         let hidden = ".backend-temporary"
@@ -62,7 +62,7 @@ final class RawFiles: BenchTarget {
         for operation in batch {
             switch operation {
             case .put(_, let key, _):
-                let result = RawFiles.withName(key) { place(RawFiles.name(number), $0) }
+                let result = RawFiles.withName(key) { renameIntoPlace(RawFiles.name(number), $0) }
                 try RawFiles.check(result, "renameat", directory)
                 number += 1
             case .purge(_, let key):
@@ -75,7 +75,7 @@ final class RawFiles: BenchTarget {
     }
 
     /// Renames a temporary file to a key's name. A later batch overwrites the replaced file, as in the backend.
-    private func place(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
+    private func renameIntoPlace(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
         if renameat2(temporary, name, values, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
         return renameat(temporary, name, values, key)
     }
@@ -143,7 +143,7 @@ final class RawFiles: BenchTarget {
     }
 
     func reader() throws(StorageError) -> any BenchReader {
-        RawFilesReader(directory, values, checks: checks, names: names.withLock { $0 })
+        RawFilesReader(directory, values, verifiesReads: verifiesReads, names: names.withLock { $0 })
     }
 
     /// Lists and sorts the file names, because a directory is unordered.

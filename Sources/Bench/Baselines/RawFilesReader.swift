@@ -7,19 +7,19 @@ import KVProtocols
 final class RawFilesReader: BenchReader {
     private let directory: String
     private let descriptor: Int32
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let names: [PartitionID: [Key]]
     private var buffer = [UInt8](repeating: 0, count: 1 << 16)
 
-    init(_ directory: String, _ descriptor: Int32, checks: Bool, names: [PartitionID: [Key]]) {
+    init(_ directory: String, _ descriptor: Int32, verifiesReads: Bool, names: [PartitionID: [Key]]) {
         self.directory = directory
         self.descriptor = descriptor
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         self.names = names
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
-        if checks { return try record(partition, key)?.value?.count }
+        if verifiesReads { return try record(partition, key)?.value?.count }
         return try open(key) { file, header throws(StorageError) in
             if buffer.count < header.valueLength { buffer = [UInt8](repeating: 0, count: header.valueLength) }
             return try fill(&buffer, header.valueLength, from: file)
@@ -75,13 +75,13 @@ final class RawFilesReader: BenchReader {
         var entries: [ScanPage.Entry] = []
         var count = 0
         for key in keys[low...].prefix(request.limit) {
-            if checks {
+            if verifiesReads {
                 entries.append(ScanPage.Entry(key: key, record: try record(request.partition, key)))
             } else if try read(request.partition, key) != nil {
                 count += 1
             }
         }
-        return checks ? entries.count : count
+        return verifiesReads ? entries.count : count
     }
 }
 

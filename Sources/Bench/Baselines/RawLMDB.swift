@@ -11,13 +11,13 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
     private static let mapBytes = 64 << 30
 
     private let directory: String
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let environment: OpaquePointer
     private let records: MDB_dbi
 
-    init(_ directory: String, checks: Bool) throws(StorageError) {
+    init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         self.directory = directory
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         var created: OpaquePointer?
         try RawLMDB.check(mdb_env_create(&created), "mdb_env_create", directory)
         guard let created else { throw Baselines.failure("mdb_env_create", "no environment", directory) }
@@ -98,7 +98,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
     }
 
     func reader() throws(StorageError) -> any BenchReader {
-        try RawLMDBReader(environment, records, checks: checks, directory)
+        try RawLMDBReader(environment, records, verifiesReads: verifiesReads, directory)
     }
 
     func prepareScans() throws(StorageError) {}
@@ -109,25 +109,27 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
 private final class RawLMDBReader: BenchReader {
     private let transaction: OpaquePointer
     private let records: MDB_dbi
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let directory: String
     private var buffer = ValueBuffer()
 
-    init(_ environment: OpaquePointer, _ records: MDB_dbi, checks: Bool, _ directory: String) throws(StorageError) {
+    init(_ environment: OpaquePointer, _ records: MDB_dbi, verifiesReads: Bool, _ directory: String)
+        throws(StorageError)
+    {
         var begun: OpaquePointer?
         try RawLMDB.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &begun), "mdb_txn_begin", directory)
         guard let begun else { throw Baselines.failure("mdb_txn_begin", "no transaction", directory) }
         mdb_txn_reset(begun)
         transaction = begun
         self.records = records
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         self.directory = directory
     }
 
     deinit { mdb_txn_abort(transaction) }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
-        if checks { return try record(partition, key)?.value?.count }
+        if verifiesReads { return try record(partition, key)?.value?.count }
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         guard let stored = try find(partition, key) else { return nil }
@@ -179,7 +181,7 @@ private final class RawLMDBReader: BenchReader {
             if count > 0 || !bytes.dropFirst(2).elementsEqual(start.bytes) {
                 count += 1
                 let stored = UnsafeRawBufferPointer(start: value.mv_data, count: value.mv_size)
-                if checks {
+                if verifiesReads {
                     let key = Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: bytes[2...])))
                     entries.append(ScanPage.Entry(key: key, record: try checked(stored, of: key)))
                 } else {
@@ -189,7 +191,7 @@ private final class RawLMDBReader: BenchReader {
             code = mdb_cursor_get(opened, &found, &value, MDB_NEXT)
         }
         if code != MDB_NOTFOUND { try RawLMDB.check(code, "mdb_cursor_get", directory) }
-        return checks ? entries.count : count
+        return verifiesReads ? entries.count : count
     }
 }
 #endif

@@ -27,16 +27,16 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         """
 
     private let file: String
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let connection: OpaquePointer
     private var put: OpaquePointer?
     private var purge: OpaquePointer?
     private var begin: OpaquePointer?
     private var commit: OpaquePointer?
 
-    init(_ directory: String, checks: Bool) throws(StorageError) {
+    init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         file = "\(directory)/kv.sqlite3"
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         connection = try RawSQLite.open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
         try execute(RawSQLite.settings)
         if try isEmpty() { try execute(RawSQLite.tables) }
@@ -144,7 +144,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
             statement, 2, UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self), Int32(key.count), nil)
     }
 
-    func reader() throws(StorageError) -> any BenchReader { try RawSQLiteReader(file, checks: checks) }
+    func reader() throws(StorageError) -> any BenchReader { try RawSQLiteReader(file, verifiesReads: verifiesReads) }
     func prepareScans() throws(StorageError) {}
 
     func close() throws(StorageError) {

@@ -8,15 +8,15 @@ final class RawSQLiteReader: BenchReader {
     private static let header = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum, value"
 
     private let file: String
-    private let checks: Bool
+    private let verifiesReads: Bool
     private let connection: OpaquePointer
     private let get: OpaquePointer?
     private let page: OpaquePointer?
     private var buffer = ValueBuffer()
 
-    init(_ file: String, checks: Bool) throws(StorageError) {
+    init(_ file: String, verifiesReads: Bool) throws(StorageError) {
         self.file = file
-        self.checks = checks
+        self.verifiesReads = verifiesReads
         connection = try RawSQLite.open(file, SQLITE_OPEN_READONLY)
         get = try RawSQLite.prepare(
             connection, "SELECT \(RawSQLiteReader.header) FROM records WHERE partition = ?1 AND key = ?2", file)
@@ -33,7 +33,7 @@ final class RawSQLiteReader: BenchReader {
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         try withRow(partition, key) { () throws(StorageError) in
-            if checks { return try checked(get, of: key).value?.count }
+            if verifiesReads { return try checked(get, of: key).value?.count }
             if sqlite3_column_type(get, 5) == SQLITE_NULL { return nil }
             return take(get)
         }
@@ -98,14 +98,14 @@ final class RawSQLiteReader: BenchReader {
             var entries: [ScanPage.Entry] = []
             while count < request.limit, try step(page) {
                 count += 1
-                if checks {
+                if verifiesReads {
                     let key = Key(unchecked: Array(blob(page, 6)))
                     entries.append(ScanPage.Entry(key: key, record: try checked(page, of: key)))
                 } else {
                     _ = take(page)
                 }
             }
-            return checks ? entries.count : count
+            return verifiesReads ? entries.count : count
         }
     }
 }

@@ -27,8 +27,8 @@ struct CurvePlot {
         guard let first = points.map(\.0).min(), let last = points.map(\.0).max(), let high = points.map(\.1).max(),
             let low = points.map(\.1).min(), high > 0
         else { return "" }
-        let marks = verticalTicks(low, high)
-        guard let bottom = marks.first, let ceiling = marks.last else { return "" }
+        let tickValues = verticalTicks(low, high)
+        guard let bottom = tickValues.first, let ceiling = tickValues.last else { return "" }
         let x = { (value: Double) in
             CurvePlot.left + (last > first ? (value - first) / (last - first) : 0.5) * CurvePlot.width
         }
@@ -41,28 +41,32 @@ struct CurvePlot {
         }
         var text = """
             <figure><figcaption>\(HTMLText.escape(caption))</figcaption>
-            <svg viewBox="0 0 \(Self.place(Self.left + Self.width + 110)) \(Self.place(Self.top + Self.height + 44))" \
+            <svg viewBox="0 0 \(Self.coordinate(Self.left + Self.width + 110)) \(Self.coordinate(Self.top + Self.height + 44))" \
             role="img" aria-label="\(HTMLText.escape(caption))">
 
             """
-        for mark in marks {
-            let place = Self.place(y(mark))
-            text += "<line class=\"grid\" x1=\"\(Self.place(Self.left))\" x2=\"\(Self.place(Self.left + Self.width))\""
-            text += " y1=\"\(place)\" y2=\"\(place)\"/><text x=\"\(Self.place(Self.left - 8))\" y=\"\(place)\" dy=\"4\""
+        for mark in tickValues {
+            let coordinate = Self.coordinate(y(mark))
+            text +=
+                "<line class=\"grid\" x1=\"\(Self.coordinate(Self.left))\" x2=\"\(Self.coordinate(Self.left + Self.width))\""
+            text +=
+                " y1=\"\(coordinate)\" y2=\"\(coordinate)\"/><text x=\"\(Self.coordinate(Self.left - 8))\" y=\"\(coordinate)\" dy=\"4\""
             text += " text-anchor=\"end\">\(HTMLText.escape(format(mark)))</text>\n"
         }
         for (value, name) in ticks ?? [(first, format(first)), (last, format(last))] where first...last ~= value {
-            text += "<text x=\"\(Self.place(x(value)))\" y=\"\(Self.place(Self.top + Self.height + 18))\""
+            text += "<text x=\"\(Self.coordinate(x(value)))\" y=\"\(Self.coordinate(Self.top + Self.height + 18))\""
             text += " text-anchor=\"middle\">\(HTMLText.escape(name))</text>\n"
         }
-        text += "<text x=\"\(Self.place(Self.left + Self.width / 2))\" y=\"\(Self.place(Self.top + Self.height + 36))\""
+        text +=
+            "<text x=\"\(Self.coordinate(Self.left + Self.width / 2))\" y=\"\(Self.coordinate(Self.top + Self.height + 36))\""
         text += " text-anchor=\"middle\">\(HTMLText.escape(horizontalLabel))</text>\n"
         for (number, curve) in curves.enumerated() {
             let colour = "var(--\(Self.colours[number % Self.colours.count]))"
-            let line = curve.points.map { "\(Self.place(x($0.0))),\(Self.place(y($0.1)))" }.joined(separator: " ")
+            let line = curve.points.map { "\(Self.coordinate(x($0.0))),\(Self.coordinate(y($0.1)))" }.joined(
+                separator: " ")
             text += "<polyline class=\"curve\" style=\"stroke:\(colour)\" points=\"\(line)\"/>"
             let end = curve.points.last.map { y($0.1) } ?? 0
-            text += "<text x=\"\(Self.place(Self.left + Self.width + 8))\" y=\"\(Self.place(end))\" dy=\"4\""
+            text += "<text x=\"\(Self.coordinate(Self.left + Self.width + 8))\" y=\"\(Self.coordinate(end))\" dy=\"4\""
             text += " style=\"fill:\(colour)\">\(HTMLText.escape(curve.name))</text>\n"
         }
         return text + "</svg></figure>\n"
@@ -79,14 +83,14 @@ struct CurvePlot {
             return (0...5).map { Double($0) * step }
         }
         guard low > 0 else { return [] }
-        var marks = [1.0]
-        while marks[0] > low { marks.insert(marks[0] / 10, at: 0) }
-        while marks.count > 1, marks[1] <= low { marks.removeFirst() }
-        while marks[marks.count - 1] < high { marks.append(marks[marks.count - 1] * 10) }
-        while marks.count > 1, marks[0] * 10 <= low { marks.removeFirst() }
-        if marks.count == 1 { marks.append(marks[0] * 10) }
-        return marks
+        var tickValues = [1.0]
+        while tickValues[0] > low { tickValues.insert(tickValues[0] / 10, at: 0) }
+        while tickValues.count > 1, tickValues[1] <= low { tickValues.removeFirst() }
+        while tickValues[tickValues.count - 1] < high { tickValues.append(tickValues[tickValues.count - 1] * 10) }
+        while tickValues.count > 1, tickValues[0] * 10 <= low { tickValues.removeFirst() }
+        if tickValues.count == 1 { tickValues.append(tickValues[0] * 10) }
+        return tickValues
     }
 
-    private static func place(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
+    private static func coordinate(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
 }

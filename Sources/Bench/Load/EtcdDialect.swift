@@ -89,29 +89,32 @@ struct EtcdDialect: LoadDialect {
     }
 
     func parseResponse(
-        from buffer: inout ByteBuffer, to question: LoadRequestContext
+        from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
         guard let response = try HTTPResponse.take(from: &buffer) else { return nil }
         guard response.status == 200 else { return LoadResponse(outcome: .failed("status \(response.status)")) }
-        if question.isChecked, let fault = fault(response, question) { return LoadResponse(outcome: .wrong(fault)) }
-        let finds = question.operation == .modify || (question.operation == .read && question.isChecked)
-        if question.isConditional {
+        if requestContext.isChecked, let contentError = contentError(response, requestContext) {
+            return LoadResponse(outcome: .wrong(contentError))
+        }
+        let finds =
+            requestContext.operation == .modify || (requestContext.operation == .read && requestContext.isChecked)
+        if requestContext.isConditional {
             return LoadResponse(outcome: response.contains(#""succeeded":true"#) ? .done : .conflict)
         }
         if finds, !response.contains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
-        guard question.operation == .modify else { return LoadResponse(outcome: .done) }
+        guard requestContext.operation == .modify else { return LoadResponse(outcome: .done) }
         guard let version = response.text(after: #""mod_revision":""#) else {
             return LoadResponse(outcome: .wrong("a record without a revision"))
         }
         return LoadResponse(outcome: .done, version: version)
     }
 
-    private func fault(_ response: HTTPResponse, _ question: LoadRequestContext) -> String? {
-        switch question.operation {
+    private func contentError(_ response: HTTPResponse, _ requestContext: LoadRequestContext) -> String? {
+        switch requestContext.operation {
         case .transact, .count: return response.contains(#""succeeded":true"#) ? nil : "no transaction"
         case .scan: return response.contains(#""kvs":[{"#) ? nil : "a listing without keys"
         case .update, .insert: return response.contains(#""revision":""#) ? nil : "a write without a revision"
-        case .modify where question.isConditional:
+        case .modify where requestContext.isConditional:
             return response.contains(#""header":{"#) ? nil : "a transaction without a header"
         case .read, .modify:
             guard response.contains(#""kvs":["#) else { return nil }

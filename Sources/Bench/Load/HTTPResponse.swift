@@ -16,7 +16,7 @@ struct HTTPResponse {
     {
         guard let head = try Head.read(buffer.readableBytesView, field: name) else { return nil }
         if head.isChunked {
-            guard let (body, length) = try unchunked(buffer, from: head.length) else { return nil }
+            guard let (body, length) = try decodeChunkedBody(buffer, from: head.length) else { return nil }
             buffer.moveReaderIndex(forwardBy: length)
             return HTTPResponse(status: head.status, field: head.field, body: body)
         }
@@ -26,17 +26,17 @@ struct HTTPResponse {
         return HTTPResponse(status: head.status, field: head.field, body: body)
     }
 
-    func contains(_ text: StaticString) -> Bool { place(of: text) != nil }
+    func contains(_ text: StaticString) -> Bool { offset(of: text) != nil }
 
     /// The text between the first `text` and the next quotation mark.
     func text(after text: StaticString) -> [UInt8]? {
-        guard let place = place(of: text) else { return nil }
-        let view = body.readableBytesView.dropFirst(place + text.utf8CodeUnitCount)
+        guard let offset = offset(of: text) else { return nil }
+        let view = body.readableBytesView.dropFirst(offset + text.utf8CodeUnitCount)
         guard let end = view.firstIndex(of: UInt8(ascii: "\"")) else { return nil }
         return Array(view[..<end])
     }
 
-    private func place(of text: StaticString) -> Int? {
+    private func offset(of text: StaticString) -> Int? {
         body.withUnsafeReadableBytes { bytes in
             text.withUTF8Buffer { wanted in
                 guard bytes.count >= wanted.count else { return nil }
@@ -49,17 +49,17 @@ struct HTTPResponse {
 
     /// Decodes the chunks that begin at `start`. Returns the body and the length of the whole response; `nil` if the
     /// response is incomplete.
-    private static func unchunked(
+    private static func decodeChunkedBody(
         _ buffer: ByteBuffer, from start: Int
     ) throws(LoadProtocolError) -> (ByteBuffer, Int)? {
         let bytes = buffer.readableBytesView
         var body = ByteBuffer()
-        var place = bytes.startIndex + start
+        var offset = bytes.startIndex + start
         while true {
-            guard let (line, data) = try line(bytes, from: place) else { return nil }
+            guard let (line, data) = try line(bytes, from: offset) else { return nil }
             let count = try chunkLength(line)
             if count == 0 {
-                place = data
+                offset = data
                 break
             }
             guard count <= LoadLimits.longestBody - body.readableBytes else {
@@ -72,12 +72,12 @@ struct HTTPResponse {
                 throw LoadProtocolError("a chunk exceeds its declared length")
             }
             body.writeBytes(bytes[data..<(next - 2)])
-            place = next
+            offset = next
         }
         // Trailer fields may follow the last chunk, and then an empty line.
-        while let (line, next) = try line(bytes, from: place) {
+        while let (line, next) = try line(bytes, from: offset) {
             if line.isEmpty { return (body, next - bytes.startIndex) }
-            place = next
+            offset = next
         }
         return nil
     }
@@ -93,19 +93,19 @@ struct HTTPResponse {
     /// The line that starts at the given offset, without its terminator, and the start of the next line; `nil` if the
     /// line is incomplete.
     private static func line(
-        _ bytes: ByteBufferView, from place: Int
+        _ bytes: ByteBufferView, from offset: Int
     ) throws(LoadProtocolError) -> (ByteBufferView, Int)? {
-        let window = bytes[place...].prefix(LoadLimits.longestLine)
+        let window = bytes[offset...].prefix(LoadLimits.longestLine)
         guard let end = window.firstIndex(of: UInt8(ascii: "\n")) else {
             guard window.count < LoadLimits.longestLine else {
                 throw LoadProtocolError("a chunk header is not terminated")
             }
             return nil
         }
-        guard end > place, bytes[end - 1] == UInt8(ascii: "\r") else {
+        guard end > offset, bytes[end - 1] == UInt8(ascii: "\r") else {
             throw LoadProtocolError("a chunk has no length")
         }
-        return (bytes[place..<(end - 1)], end + 1)
+        return (bytes[offset..<(end - 1)], end + 1)
     }
 
     /// The status line and the header fields.
@@ -162,14 +162,14 @@ struct HTTPResponse {
         }
 
         private static func value(of name: String, in line: ByteBufferView) -> ByteBufferView? {
-            var place = line.startIndex
+            var offset = line.startIndex
             for byte in name.utf8 {
-                guard place < line.endIndex, line[place] | 0x20 == byte | 0x20 else { return nil }
-                place += 1
+                guard offset < line.endIndex, line[offset] | 0x20 == byte | 0x20 else { return nil }
+                offset += 1
             }
-            guard place < line.endIndex, line[place] == UInt8(ascii: ":") else { return nil }
+            guard offset < line.endIndex, line[offset] == UInt8(ascii: ":") else { return nil }
             let isSpace = { (byte: UInt8) in byte == 0x20 || byte == 0x0D || byte == 0x09 }
-            var value = line[(place + 1)...].drop(while: isSpace)
+            var value = line[(offset + 1)...].drop(while: isSpace)
             while let last = value.last, isSpace(last) { value = value.dropLast() }
             return value
         }

@@ -90,34 +90,36 @@ struct KVDialect: LoadDialect {
     }
 
     func parseResponse(
-        from buffer: inout ByteBuffer, to question: LoadRequestContext
+        from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
-        let wantsVersion = question.operation == .modify && !question.isConditional
+        let wantsVersion = requestContext.operation == .modify && !requestContext.isConditional
         guard let response = try HTTPResponse.take(from: &buffer, field: wantsVersion ? "etag" : nil) else {
             return nil
         }
         switch response.status {
         case 200, 201:
-            if question.isChecked, let fault = fault(response, question) { return LoadResponse(outcome: .wrong(fault)) }
+            if requestContext.isChecked, let contentError = contentError(response, requestContext) {
+                return LoadResponse(outcome: .wrong(contentError))
+            }
             if wantsVersion, response.field.isEmpty { return LoadResponse(outcome: .wrong("a record without an ETag")) }
             return LoadResponse(outcome: .done, version: response.field)
         // For a write or a listing, 404 means that the server is not a kvstore node.
-        case 404 where question.operation == .read || question.operation == .modify:
+        case 404 where requestContext.operation == .read || requestContext.operation == .modify:
             return LoadResponse(outcome: .missing)
         case 412: return LoadResponse(outcome: .conflict)
         default: return LoadResponse(outcome: .failed("status \(response.status)"))
         }
     }
 
-    private func fault(_ response: HTTPResponse, _ question: LoadRequestContext) -> String? {
-        switch question.operation {
+    private func contentError(_ response: HTTPResponse, _ requestContext: LoadRequestContext) -> String? {
+        switch requestContext.operation {
         case .scan:
             guard response.contains(#""keys":[{"#) else { return "a listing without keys" }
             return response.contains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
         case .update, .insert: return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .transact, .count:
             return response.contains(#"{"committed":true"#) && response.contains(#""acks":"#) ? nil : "no transaction"
-        case .modify where question.isConditional:
+        case .modify where requestContext.isConditional:
             return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .read, .modify:
             guard let value = response.text(after: #""value":""#) else { return "a record without a value" }

@@ -7,7 +7,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     struct Pending {
-        var question: LoadRequestContext
+        var requestContext: LoadRequestContext
         var number: Int
         /// The time at which the operation was due to be sent, in nanoseconds.
         var due: UInt64
@@ -33,7 +33,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     /// Sends an operation and reports its result to the worker. The connection must be free.
     func send(_ operation: LoadOperation, _ number: Int, due: UInt64, isChecked: Bool) {
         pending = Pending(
-            question: LoadRequestContext(operation: operation, isChecked: isChecked), number: number, due: due,
+            requestContext: LoadRequestContext(operation: operation, isChecked: isChecked), number: number, due: due,
             sent: BenchClock.now())
         output.clear()
         dialect.write(operation, number, into: &output, random: &worker.random)
@@ -78,12 +78,12 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        var arrived = unwrapInboundIn(data)
+        var received = unwrapInboundIn(data)
         if input.readableBytes == 0 {
-            take(from: &arrived)
-            if arrived.readableBytes > 0 { input = arrived }
+            take(from: &received)
+            if received.readableBytes > 0 { input = received }
         } else {
-            input.writeBuffer(&arrived)
+            input.writeBuffer(&received)
             take(from: &input)
             if input.readableBytes == 0 { input.clear() }
         }
@@ -92,10 +92,10 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     private func take(from buffer: inout ByteBuffer) {
         do throws(LoadProtocolError) {
             guard buffer.readableBytes > 0 else { return }
-            guard let question = pending?.question else {
+            guard let requestContext = pending?.requestContext else {
                 throw LoadProtocolError("unsolicited response")
             }
-            guard let response = try dialect.parseResponse(from: &buffer, to: question) else {
+            guard let response = try dialect.parseResponse(from: &buffer, to: requestContext) else {
                 guard buffer.readableBytes <= LoadLimits.longestResponse else {
                     throw LoadProtocolError("response too long")
                 }
@@ -113,10 +113,10 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     }
 
     private func handleResponse(_ response: LoadResponse) {
-        guard var waiting = pending, waiting.question.operation == .modify, !waiting.question.isConditional,
+        guard var waiting = pending, waiting.requestContext.operation == .modify, !waiting.requestContext.isConditional,
             response.outcome == .done
         else { return end(response.outcome) }
-        waiting.question.isConditional = true
+        waiting.requestContext.isConditional = true
         waiting.sent = BenchClock.now()
         pending = waiting
         output.clear()

@@ -15,7 +15,7 @@ protocol LoadDialect: Sendable {
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
     /// - Throws: if the bytes are not a valid response in this protocol.
     func parseResponse(
-        from buffer: inout ByteBuffer, to question: LoadRequestContext
+        from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse?
 }
 
@@ -75,10 +75,10 @@ struct LoadNames: Sendable {
     /// - Parameter dropping: the number of digits to omit at the end, for the common prefix of 10^dropping records.
     func bytes(_ number: Int, dropping: Int = 0) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: length) { buffer, count in
-            for (place, byte) in prefix.enumerated() { buffer[place] = byte }
+            for (index, byte) in prefix.enumerated() { buffer[index] = byte }
             var rest = number
-            for place in stride(from: length - 1, through: prefix.count, by: -1) {
-                buffer[place] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
+            for index in stride(from: length - 1, through: prefix.count, by: -1) {
+                buffer[index] = UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10)
                 rest /= 10
             }
             count = length - dropping
@@ -107,9 +107,9 @@ extension ByteBuffer {
             let bits =
                 UInt32(bytes[start]) << 16 | (left > 1 ? UInt32(bytes[start + 1]) << 8 : 0)
                 | (left > 2 ? UInt32(bytes[start + 2]) : 0)
-            for place in 0..<4 {
-                let digit = Int(bits >> UInt32(18 - 6 * place) & 63)
-                writeInteger(place <= left ? ByteBuffer.base64[digit] : UInt8(ascii: "="))
+            for index in 0..<4 {
+                let digit = Int(bits >> UInt32(18 - 6 * index) & 63)
+                writeInteger(index <= left ? ByteBuffer.base64[digit] : UInt8(ascii: "="))
             }
         }
     }

@@ -14,7 +14,7 @@ package enum LoadOperation: String, CaseIterable, Sendable {
     /// Atomically increments two counters.
     case count
 
-    var place: Int { LoadOperation.allCases.firstIndex(of: self) ?? 0 }
+    var index: Int { LoadOperation.allCases.firstIndex(of: self) ?? 0 }
 }
 
 /// A workload: the proportions of the operations, and their distribution over the records.

@@ -26,27 +26,27 @@ package struct LoadPlan: Sendable {
     /// The validation errors that prevent this plan from running.
     package var problems: [String] {
         var problems: [String] = []
-        func demand(_ holds: Bool, _ problem: String) { if !holds { problems.append(problem) } }
-        demand(!endpoints.isEmpty, "specify at least one server")
-        demand(1...16_384 ~= connections, "connections must be 1 to 16384")
-        demand(1...64 ~= threads, "threads must be 1 to 64")
-        demand(
+        func require(_ holds: Bool, _ problem: String) { if !holds { problems.append(problem) } }
+        require(!endpoints.isEmpty, "specify at least one server")
+        require(1...16_384 ~= connections, "connections must be 1 to 16384")
+        require(1...64 ~= threads, "threads must be 1 to 64")
+        require(
             // Divided instead of multiplied, because numbers from the command line could overflow.
             connections / max(1, threads) >= endpoints.count,
             "connections must be at least threads times servers, so that every server gets load")
-        demand(1...100_000_000 ~= records, "records must be 1 to 100000000")
-        demand(1...(4 << 20) ~= valueBytes, "value bytes must be 1 to 4194304")
-        demand(rate.map { 1...10_000_000 ~= $0 } ?? true, "rate must be 1 to 10000000 operations per second")
-        demand(0...3_600 ~= warmUpSeconds, "warm-up must be 0 to 3600 seconds")
-        demand(1...86_400 ~= seconds, "seconds must be 1 to 86400")
-        demand(1...600 ~= timeoutSeconds, "timeout must be 1 to 600 seconds")
-        demand(mix.shares.values.reduce(0, +) == 100, "the percentages of a mix must add up to 100")
-        demand(
+        require(1...100_000_000 ~= records, "records must be 1 to 100000000")
+        require(1...(4 << 20) ~= valueBytes, "value bytes must be 1 to 4194304")
+        require(rate.map { 1...10_000_000 ~= $0 } ?? true, "rate must be 1 to 10000000 operations per second")
+        require(0...3_600 ~= warmUpSeconds, "warm-up must be 0 to 3600 seconds")
+        require(1...86_400 ~= seconds, "seconds must be 1 to 86400")
+        require(1...600 ~= timeoutSeconds, "timeout must be 1 to 600 seconds")
+        require(mix.shares.values.reduce(0, +) == 100, "the percentages of a mix must add up to 100")
+        require(
             !prefix.isEmpty && prefix.utf8.count <= 64
                 && prefix.utf8.allSatisfy { 0x61...0x7A ~= $0 || 0x30...0x39 ~= $0 || [0x2D, 0x2F, 0x2E].contains($0) },
             "the key prefix must be 1 to 64 characters of a-z, 0-9, '-', '.', '/'")
         for operation in LoadOperation.allCases where mix.shares[operation, default: 0] > 0 {
-            demand(target.operations.contains(operation), "\(target.rawValue) does not support \(operation.rawValue)")
+            require(target.operations.contains(operation), "\(target.rawValue) does not support \(operation.rawValue)")
         }
         return problems
     }
@@ -72,7 +72,7 @@ package enum LoadTarget: String, CaseIterable, Sendable {
     }
 
     /// The durability and consistency guarantees of a server with default settings, as text for the report.
-    package var promise: String {
+    package var guarantees: String {
         switch self {
         case .kv: "a write is acknowledged after a quorum has synced it to disk; reads are linearizable"
         case .etcd: "a write is acknowledged after a quorum has synced it to disk; reads are linearizable"

@@ -3,12 +3,12 @@ import KVMeasure
 extension LoadReport {
     /// One page without scripts or external resources: the setup, the results, and plots of throughput and latency.
     package var html: String {
-        let doubts = doubts.map { "<li>\(HTMLText.escape($0))</li>" }
+        let warnings = warnings.map { "<li>\(HTMLText.escape($0))</li>" }
         return HTMLText.page(
             title: "Cluster load test", colours: LoadReport.colours, style: LoadReport.style,
             body: """
                 \(HTMLText.facts(facts))\(HTMLText.table(LoadReport.columns, rows))\
-                <ul class="doubts">\(doubts.joined())</ul>
+                <ul class="doubts">\(warnings.joined())</ul>
                 \(ratePlot)\(latencyPlot)
                 """)
     }
@@ -39,8 +39,8 @@ extension LoadReport {
             guard latency.count > 0 else { return nil }
             // Omits the percentiles whose tail would hold less than one operation, because they are meaningless.
             let points = shares.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
-                place, share in
-                result.percentile(share, latency).map { (Double(place) / 10, max(Double($0) / 1e6, 0.001)) }
+                index, share in
+                result.percentile(share, latency).map { (Double(index) / 10, max(Double($0) / 1e6, 0.001)) }
             }
             return CurvePlot.Curve(name: operation.rawValue, points: points)
         }

@@ -18,7 +18,7 @@ package struct LoadReport {
         }
         var facts = [
             ("target", "\(plan.target.rawValue): \(plan.endpoints.map(\.description).joined(separator: " "))"),
-            ("durability", plan.target.promise + ", unless configured otherwise"),
+            ("durability", plan.target.guarantees + ", unless configured otherwise"),
             ("mix", "\(plan.mix.name): \(mix.joined(separator: ", ")), \(plan.mix.distribution.rawValue)"),
             ("records", "\(plan.records), values of \(plan.valueBytes) bytes"),
             ("connections", "\(plan.connections), from \(plan.threads) thread(s)"),
@@ -40,22 +40,22 @@ package struct LoadReport {
     }
 
     /// Warnings that a reader needs to interpret the results; empty if there are none.
-    var doubts: [String] {
-        var doubts = tally.failures.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { name, count in
+    var warnings: [String] {
+        var warnings = tally.failures.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { name, count in
             "\(count) operations failed: \(name)"
         }
         if tally.conflicts > 0 {
-            doubts.append("\(tally.conflicts) conditional writes conflicted with a newer version")
+            warnings.append("\(tally.conflicts) conditional writes conflicted with a newer version")
         }
-        if tally.missing > 0 { doubts.append("\(tally.missing) operations found no record") }
+        if tally.missing > 0 { warnings.append("\(tally.missing) operations found no record") }
         if tally.neverSent > 0 {
-            doubts.append("\(tally.neverSent) scheduled operations were never sent because no connection was free")
+            warnings.append("\(tally.neverSent) scheduled operations were never sent because no connection was free")
         }
         let ends = (tally.sent.min() ?? 0, tally.sent.max() ?? 0)
         if ends.0 * 2 < ends.1 {
-            doubts.append("uneven load: servers received between \(ends.0) and \(ends.1) operations")
+            warnings.append("uneven load: servers received between \(ends.0) and \(ends.1) operations")
         }
-        return doubts
+        return warnings
     }
 
     static let columns = ["operation", "count", "per second"] + LoadResult.percentiles.map { $0.name + " ms" }
@@ -79,7 +79,7 @@ package struct LoadReport {
 
     package var text: String {
         var lines = facts.map { $0.0 + String(repeating: " ", count: max(1, 13 - $0.0.count)) + $0.1 }
-        lines += [""] + BenchFormat.aligned([LoadReport.columns] + rows) + doubts.map { "! \($0)" }
+        lines += [""] + BenchFormat.aligned([LoadReport.columns] + rows) + warnings.map { "! \($0)" }
         return lines.joined(separator: "\n") + "\n"
     }
 

@@ -17,7 +17,7 @@ package struct LoadResult: Sendable {
     package var perSecond: Double { Double(tally.done) / Double(plan.seconds) }
 
     /// The reason why the results are invalid; `nil` if they are valid.
-    package var fault: String? {
+    package var invalidReason: String? {
         if tally.done == 0 { return "no operation completed" }
         return tally.wrong > 0 ? "\(tally.wrong) responses were wrong" : nil
     }
@@ -32,9 +32,9 @@ package struct LoadResult: Sendable {
         // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed
         // operations.
         let all = responded * (1 + Double(tally.neverSent) / Double(tally.latency.count))
-        let place = max(1, (share * all).rounded(.up))
+        let targetRank = max(1, (share * all).rounded(.up))
         // Uses the midpoint between two ranks, so that rounding can't reach the next rank.
-        return place <= responded ? latency.percentile((place - 0.5) / responded) : nil
+        return targetRank <= responded ? latency.percentile((targetRank - 0.5) / responded) : nil
     }
 
     /// The generator's CPU time per operation, in microseconds.

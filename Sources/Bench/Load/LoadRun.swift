@@ -31,7 +31,7 @@ package enum LoadRun {
             let dialects = plan.endpoints.map { EtcdDialect(plan, endpoint: $0) }
             return try await perform(plan, nil, progress) { dialects[$0] }
         case .redis:
-            let cluster = try await RedisCluster.discover(plan.endpoints)
+            let cluster = try await RedisMaster.discover(plan.endpoints)
             var plan = plan
             plan.endpoints = cluster.map(\.endpoint)
             if !plan.problems.isEmpty {
@@ -48,16 +48,17 @@ package enum LoadRun {
     ) async throws -> LoadResult {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threads)
         let names = LoadNames(prefix: plan.prefix)
-        let holdings = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], names: names) }
-        for (endpoint, holding) in zip(plan.endpoints, holdings)
-        where !(0..<plan.records).contains(where: holding.contains) {
+        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], names: names) }
+        for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
+        where !(0..<plan.records).contains(where: heldRecords.contains) {
             throw LoadError("\(endpoint) holds none of the \(plan.records) record(s); use more records")
         }
         let stop = LoadStopFlag()
         let ranks = LoadChooser.ranks(plan.mix.distribution, records: plan.records)
-        let workers = group.makeIterator().enumerated().map { place, loop in
+        let workers = group.makeIterator().enumerated().map { index, loop in
             LoadWorker(
-                plan, place: place, loop: loop, holdings: holdings, ranks: ranks, stop: stop, makeDialect: dialect)
+                plan, index: index, loop: loop, serverRecords: serverRecords, ranks: ranks, stop: stop,
+                makeDialect: dialect)
         }
         let result: Result<LoadResult, any Error>
         do {
@@ -73,9 +74,9 @@ package enum LoadRun {
 
     private static func connect<Dialect>(_ workers: [LoadWorker<Dialect>], _ plan: LoadPlan) async throws {
         do {
-            for (place, worker) in workers.enumerated() {
+            for (index, worker) in workers.enumerated() {
                 let numbers = Array(
-                    plan.connections * place / workers.count..<plan.connections * (place + 1) / workers.count)
+                    plan.connections * index / workers.count..<plan.connections * (index + 1) / workers.count)
                 try await worker.loop.flatSubmit { worker.connect(numbers) }.get()
             }
         } catch {
@@ -89,11 +90,11 @@ package enum LoadRun {
     ) async throws -> LoadResult {
         var result = LoadResult(plan: plan)
         if plan.loads {
-            let (tally, seconds) = try await watch(workers, "loading", plan.records, progress) {
+            let (tally, seconds) = try await runPhase(workers, "loading", plan.records, progress) {
                 LoadPhase(kind: .loading, begin: $0, end: .max, isChecked: true)
             }
             // Loading tolerates no failure, because a missing record would affect all later phases.
-            try demand(tally, "loading", tolerating: [])
+            try requireNoFailures(tally, "loading", tolerating: [])
             result.loading = tally
             result.loadingSeconds = seconds
         }
@@ -108,18 +109,18 @@ package enum LoadRun {
         if plan.warmUpSeconds > 0 {
             let warmUp = phase(plan.warmUpSeconds, isChecked: true)
             // Status 503 is tolerated: an overloaded server rejects requests, which the measurement will show.
-            let tally = try await watch(workers, "warming up", 0, progress, warmUp).0
-            try demand(tally, "warming up", tolerating: ["status 503"])
+            let tally = try await runPhase(workers, "warming up", 0, progress, warmUp).0
+            try requireNoFailures(tally, "warming up", tolerating: ["status 503"])
         }
         let before = BenchClock.processTime()
-        (result.tally, _) = try await watch(
+        (result.tally, _) = try await runPhase(
             workers, "measuring", 0, progress, phase(plan.seconds, isChecked: plan.checks))
         result.tally.fill(seconds: plan.seconds)
         result.generatorSeconds = Double(BenchClock.processTime() - before) / 1e9
         return result
     }
 
-    private static func watch<Dialect>(
+    private static func runPhase<Dialect>(
         _ workers: [LoadWorker<Dialect>], _ stage: String, _ total: Int,
         _ progress: @escaping @Sendable (Progress) -> Void, _ makePhase: @Sendable (UInt64) -> LoadPhase
     ) async throws -> (LoadTally, Double) {
@@ -132,10 +133,10 @@ package enum LoadRun {
             }
         }
         let begin = BenchClock.now()
-        let futures = workers.enumerated().map { place, worker in
+        let futures = workers.enumerated().map { index, worker in
             var phase = makePhase(begin)
             // Workers have staggered starts, so that together they send at even intervals.
-            phase.offset = (phase.interval ?? 0) * Double(place) / Double(workers.count)
+            phase.offset = (phase.interval ?? 0) * Double(index) / Double(workers.count)
             return worker.loop.flatSubmit { [phase] in worker.run(phase) }
         }
         var all = LoadTally(servers: workers.first?.servers ?? 0)
@@ -152,7 +153,7 @@ package enum LoadRun {
         return try result.get()
     }
 
-    private static func demand(
+    private static func requireNoFailures(
         _ tally: LoadTally, _ stage: String, tolerating names: Set<String>
     ) throws(LoadError) {
         let serious = tally.failures.filter { !names.contains($0.key) }

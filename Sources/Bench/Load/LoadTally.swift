@@ -27,7 +27,7 @@ package struct LoadTally: Sendable {
 
     package var failed: Int { failures.values.reduce(0, +) }
 
-    package func latency(_ operation: LoadOperation) -> LatencyHistogram { latencies[operation.place] }
+    package func latency(_ operation: LoadOperation) -> LatencyHistogram { latencies[operation.index] }
 
     package var latency: LatencyHistogram {
         var all = LatencyHistogram()
@@ -54,7 +54,7 @@ package struct LoadTally: Sendable {
         case .missing: missing += 1
         case .done: break
         }
-        latencies[operation.place].record(latency)
+        latencies[operation.index].record(latency)
         guard let second else { return }
         done += 1
         fill(seconds: second + 1)
@@ -64,14 +64,14 @@ package struct LoadTally: Sendable {
     /// Counts failures under an error name. The names come from servers, so their number and length are limited.
     mutating func fail(_ name: String, count: Int = 1) {
         let short = String(name.prefix(LoadTally.longestName))
-        let isKnown = failures[short] != nil || failures.count < LoadTally.names
+        let isKnown = failures[short] != nil || failures.count < LoadTally.maximumErrorNames
         failures[isKnown ? short : "other", default: 0] += count
     }
 
     static let wrong = "wrong: "
     private static let longestName = 80
     /// The maximum number of distinct error names, not counting `other`.
-    private static let names = 64
+    private static let maximumErrorNames = 64
 
     /// Pads the per-second counts with zeros up to `count` entries.
     mutating func fill(seconds count: Int) {
@@ -79,7 +79,7 @@ package struct LoadTally: Sendable {
     }
 
     mutating func add(_ other: LoadTally) {
-        for place in latencies.indices { latencies[place].add(other.latencies[place]) }
+        for index in latencies.indices { latencies[index].add(other.latencies[index]) }
         done += other.done
         conflicts += other.conflicts
         missing += other.missing

@@ -13,7 +13,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     let loop: any EventLoop
     var servers: Int { plan.endpoints.count }
     private let plan: LoadPlan
-    private let holdings: [LoadServerRecords]
+    private let serverRecords: [LoadServerRecords]
     private let makeDialect: @Sendable (Int) -> Dialect
     private var chooser: LoadChooser
     var random: BenchRandom
@@ -28,39 +28,39 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     private var disconnectedSince: [UInt64?]
     private var phase: LoadPhase?
     private var isClosing = false
-    private var over: EventLoopPromise<LoadTally>?
+    private var completion: EventLoopPromise<LoadTally>?
     private var tally: LoadTally
     /// The number of the phase's scheduled operations that have been sent, in an open loop.
     private var scheduled = 0
-    private var alarm: Scheduled<Void>?
+    private var sendTimer: Scheduled<Void>?
     /// The loading progress for each server. There is a single cursor if every server serves every record.
     private var loading: [LoadCursor] = []
     private var inserting: [LoadCursor]
     private var inserted: [Int] = []
 
     /// - Parameters:
-    ///   - place: this worker's index among the `plan.threads` workers.
-    ///   - holdings: the records of each server.
+    ///   - index: this worker's index among the `plan.threads` workers.
+    ///   - serverRecords: the records of each server.
     ///   - stop: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is set.
     init(
-        _ plan: LoadPlan, place: Int, loop: any EventLoop, holdings: [LoadServerRecords], ranks: ZipfRanks?,
+        _ plan: LoadPlan, index: Int, loop: any EventLoop, serverRecords: [LoadServerRecords], ranks: ZipfRanks?,
         stop: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
     ) {
         self.plan = plan
         self.loop = loop
-        self.holdings = holdings
+        self.serverRecords = serverRecords
         self.stop = stop
         disconnectedSince = [UInt64?](repeating: nil, count: plan.endpoints.count)
         self.makeDialect = makeDialect
-        let seed = plan.seed &* 1_000_003 &+ UInt64(place)
+        let seed = plan.seed &* 1_000_003 &+ UInt64(index)
         chooser = LoadChooser(
             plan.mix.distribution, records: plan.records, ranks: ranks, seed: seed,
-            first: plan.records / plan.threads * place)
+            first: plan.records / plan.threads * index)
         random = BenchRandom(seed: seed &+ 0x5EED)
         tally = LoadTally(servers: plan.endpoints.count)
-        let cursors = holdings.contains { $0.slots != nil } ? plan.endpoints.count : 1
+        let cursors = serverRecords.contains { $0.slots != nil } ? plan.endpoints.count : 1
         let from = { (first: Int, end: Int) in
-            [LoadCursor](repeating: LoadCursor(next: first + place, step: plan.threads, end: end), count: cursors)
+            [LoadCursor](repeating: LoadCursor(next: first + index, step: plan.threads, end: end), count: cursors)
         }
         loading = from(0, plan.records)
         inserting = from(plan.records, .max / 2)
@@ -121,7 +121,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Runs until the phase has ended and no operation is in flight.
     func run(_ phase: LoadPhase) -> EventLoopFuture<LoadTally> {
         let promise = loop.makePromise(of: LoadTally.self)
-        over = promise
+        completion = promise
         tally = LoadTally(servers: plan.endpoints.count)
         scheduled = 0
         self.phase = phase
@@ -132,7 +132,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
             let now = BenchClock.now()
             if now > timeout {
                 for connection in self.connections { connection.expire(before: now - timeout) }
-                self.giveUp(absentBefore: now - timeout)
+                self.abortLoadingIfUnreachable(disconnectedBefore: now - timeout)
             }
             self.finishIfOver(now)
         }
@@ -143,7 +143,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
 
     /// Aborts loading if a server has been unreachable since before `time`, because loading would otherwise wait
     /// forever. The other phases have a fixed duration.
-    private func giveUp(absentBefore time: UInt64) {
+    private func abortLoadingIfUnreachable(disconnectedBefore time: UInt64) {
         guard phase?.kind == .loading, !stop.isSet else { return }
         for (server, since) in disconnectedSince.enumerated() where since.map({ $0 < time }) ?? false {
             tally.fail("no connection to \(plan.endpoints[server]) for \(plan.timeoutSeconds) s")
@@ -156,7 +156,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         _ outcome: LoadResponse.Outcome
     ) {
         let now = BenchClock.now()
-        let kind = operation.question.operation
+        let kind = operation.requestContext.operation
         inFlight -= 1
         tally.record(kind, outcome, latency: now - min(now, operation.due), second: phase?.second(now))
         if kind == .insert, outcome == .done, phase?.kind == .mix { inserted.append(operation.number) }
@@ -185,7 +185,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         var now = BenchClock.now()
         while now < phase.end, !idle.isEmpty {
             let due = phase.due(scheduled)
-            guard due <= now else { return wake(at: due, now, phase) }
+            guard due <= now else { return setSendTimer(at: due, now, phase) }
             guard let connection = idle.take() else { return }
             // A connection that is being closed can't be used.
             guard connection.isFree else { continue }
@@ -198,30 +198,30 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Sets one timer for all waiting connections. The timer is never set for the end of the phase or later, because
     /// nothing is sent then. It is set only for future times, because a timer that reschedules itself without a delay
     /// would keep the loop from reading responses.
-    private func wake(at due: UInt64, _ now: UInt64, _ phase: LoadPhase) {
-        guard alarm == nil, due < phase.end, due > now else { return }
-        alarm = loop.scheduleTask(in: .nanoseconds(Int64(due - now))) {
-            self.alarm = nil
+    private func setSendTimer(at due: UInt64, _ now: UInt64, _ phase: LoadPhase) {
+        guard sendTimer == nil, due < phase.end, due > now else { return }
+        sendTimer = loop.scheduleTask(in: .nanoseconds(Int64(due - now))) {
+            self.sendTimer = nil
             if let phase = self.phase { self.sendDue(phase) }
         }
     }
 
     private func send(on connection: LoadConnection<Dialect>, due: UInt64, _ phase: LoadPhase) {
-        let holding = holdings[connection.server]
+        let heldRecords = serverRecords[connection.server]
         var operation = LoadOperation.insert
         let number: Int
         if phase.kind == .loading {
-            guard let next = loading[cursor(of: connection)].take(where: holding.contains) else {
+            guard let next = loading[cursor(of: connection)].take(where: heldRecords.contains) else {
                 return finishIfOver(BenchClock.now())
             }
             number = next
         } else {
             operation = plan.mix.operation(chooser.below(100))
             if operation == .insert {
-                guard let next = inserting[cursor(of: connection)].take(where: holding.contains) else { return }
+                guard let next = inserting[cursor(of: connection)].take(where: heldRecords.contains) else { return }
                 number = next
             } else {
-                number = chooser.next(inserted: inserted, where: holding.contains)
+                number = chooser.next(inserted: inserted, where: heldRecords.contains)
             }
         }
         tally.send(connection.server)
@@ -234,17 +234,17 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     }
 
     private func finishIfOver(_ now: UInt64) {
-        guard let phase, let over, inFlight == 0 else { return }
+        guard let phase, let completion, inFlight == 0 else { return }
         switch phase.kind {
         case .loading: guard stop.isSet || loading.allSatisfy({ $0.next >= $0.end }) else { return }
         case .mix: guard now >= phase.end else { return }
         }
         tally.neverSent = max(0, phase.count - scheduled)
         idle.remove { _ in true }
-        alarm?.cancel()
-        alarm = nil
+        sendTimer?.cancel()
+        sendTimer = nil
         self.phase = nil
-        self.over = nil
-        over.succeed(tally)
+        self.completion = nil
+        completion.succeed(tally)
     }
 }

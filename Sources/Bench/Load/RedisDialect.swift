@@ -42,20 +42,20 @@ struct RedisDialect: LoadDialect {
     }
 
     func parseResponse(
-        from buffer: inout ByteBuffer, to question: LoadRequestContext
+        from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
         guard let (reply, length) = try RedisReply.read(buffer.readableBytesView) else { return nil }
         buffer.moveReaderIndex(forwardBy: length)
         switch reply {
         case .error(let text):
             return LoadResponse(outcome: .failed(String(text.prefix { $0 != " " })))
-        case .none: return LoadResponse(outcome: question.operation == .read ? .missing : .wrong("no value"))
+        case .none: return LoadResponse(outcome: requestContext.operation == .read ? .missing : .wrong("no value"))
         case .bulk(let count):
-            let isRight = question.operation == .read && (!question.isChecked || count == valueBytes)
-            return LoadResponse(outcome: isRight ? .done : .wrong("a value of \(count) bytes"))
+            let isValid = requestContext.operation == .read && (!requestContext.isChecked || count == valueBytes)
+            return LoadResponse(outcome: isValid ? .done : .wrong("a value of \(count) bytes"))
         case .simple(let text):
-            let isRight = question.operation != .read && text == "OK"
-            return LoadResponse(outcome: isRight ? .done : .wrong("\"\(text)\""))
+            let isValid = requestContext.operation != .read && text == "OK"
+            return LoadResponse(outcome: isValid ? .done : .wrong("\"\(text)\""))
         }
     }
 }

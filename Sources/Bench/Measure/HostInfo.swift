@@ -3,7 +3,7 @@ import KVSystem
 
 /// Information about the host and about this process.
 package enum HostInfo {
-    package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+    package static let cpuCount = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
     /// The number of bytes that this process has written to disk; `nil` if the kernel doesn't count them, as for a
     /// directory on tmpfs.
@@ -33,7 +33,7 @@ package enum HostInfo {
     /// Names and values for the header of a report.
     package static func description(of directory: String) -> [(String, String)] {
         var system = utsname()
-        var result = [("processors", String(processors))]
+        var result = [("processors", String(cpuCount))]
         if uname(&system) == 0 {
             let text = { (bytes: UnsafeRawBufferPointer) in String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self) }
             let name = withUnsafeBytes(of: &system.sysname, text)
@@ -55,12 +55,12 @@ package enum HostInfo {
         guard let resolved = realpath(directory, nil) else { return "unknown" }
         defer { free(resolved) }
         let path = String(cString: resolved)
-        var best: (place: Substring, type: Substring) = ("", "unknown")
+        var best: (mountPoint: Substring, type: Substring) = ("", "unknown")
         for line in contents("/proc/self/mounts")?.split(separator: "\n") ?? [] {
             let fields = line.split(separator: " ")
-            guard fields.count >= 3, fields[1].count >= best.place.count else { continue }
-            let isAbove = fields[1] == "/" || path == fields[1] || path.hasPrefix(fields[1] + "/")
-            if isAbove { best = (fields[1], fields[2]) }
+            guard fields.count >= 3, fields[1].count >= best.mountPoint.count else { continue }
+            let containsPath = fields[1] == "/" || path == fields[1] || path.hasPrefix(fields[1] + "/")
+            if containsPath { best = (fields[1], fields[2]) }
         }
         return String(best.type)
     }

@@ -5,12 +5,12 @@ package import NIOSSL
 public struct Access: Sendable {
     let token: String?
     /// The TLS configuration; `nil` uses the system's trusted CAs.
-    let encryption: TLSConfiguration?
-    /// The CA file from which `encryption` was loaded, if any.
+    let tlsSettings: TLSConfiguration?
+    /// The CA file from which `tlsSettings` was loaded, if any.
     private(set) var authority: AuthorityFile?
 
     /// For a cluster without TLS, or one whose certificate the system trusts.
-    public init() { self.init(encryption: nil, token: nil) }
+    public init() { self.init(tlsSettings: nil, token: nil) }
 
     /// - Parameters:
     ///   - token: as printed by `kv security`; `nil` for a cluster that requires none.
@@ -23,20 +23,20 @@ public struct Access: Sendable {
         }
         do throws(SecurityError) {
             let file: AuthorityFile? = try authority.map(AuthorityFile.init)
-            self.init(encryption: file?.first, token: token)
+            self.init(tlsSettings: file?.first, token: token)
             self.authority = file
         } catch {
             throw StoreError(.invalid, error.description)
         }
     }
 
-    package init(encryption: TLSConfiguration?, token: String?) {
-        self.encryption = encryption
+    package init(tlsSettings: TLSConfiguration?, token: String?) {
+        self.tlsSettings = tlsSettings
         self.token = token
     }
 
     /// Whether addresses without a scheme default to HTTPS.
-    var defaultsToTLS: Bool { token != nil || encryption != nil }
+    var defaultsToTLS: Bool { token != nil || tlsSettings != nil }
 
     /// Whether the token is safe from eavesdropping in transit to this address.
     package func mayBeSent(to address: ServerAddress) -> Bool {

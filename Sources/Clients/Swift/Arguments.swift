@@ -3,9 +3,9 @@ package import KVProtocols
 /// The argument checks that do not depend on a cluster's configuration. They throw `StoreError` of the kind `invalid`.
 package enum Arguments {
     /// The largest value size in bytes that any cluster can be configured to accept.
-    private static let longestValue = 64 << 20
+    private static let maximumValueBytes = 64 << 20
     /// The maximum TTL in seconds: 100 years.
-    private static let longestTTL = 3_153_600_000.0
+    private static let maximumTTLSeconds = 3_153_600_000.0
 
     package static func key(_ text: String) throws(StoreError) -> Key {
         do {
@@ -16,7 +16,7 @@ package enum Arguments {
     }
 
     package static func value(_ bytes: [UInt8]) throws(StoreError) -> [UInt8] {
-        guard bytes.count <= longestValue else {
+        guard bytes.count <= maximumValueBytes else {
             throw StoreError(.invalid, "the value exceeds the maximum size of 64 MiB", code: "value_too_large")
         }
         return bytes
@@ -24,7 +24,7 @@ package enum Arguments {
 
     package static func seconds(_ ttl: Duration) throws(StoreError) -> Double {
         let seconds = ttl / .milliseconds(1) / 1_000
-        guard seconds > 0, seconds <= longestTTL else {
+        guard seconds > 0, seconds <= maximumTTLSeconds else {
             throw StoreError(.invalid, "the TTL must be greater than 0 and at most 100 years")
         }
         return seconds

@@ -1,10 +1,10 @@
 /// The deadline of one call, and the exponential backoff between its attempts.
 package struct Attempts: Sendable {
-    private static let pauses = (first: Duration.milliseconds(20), longest: Duration.seconds(1))
+    private static let backoffBounds = (first: Duration.milliseconds(20), longest: Duration.seconds(1))
 
     private let limit: Duration
     package private(set) var deadline: ContinuousClock.Instant
-    private var next = Attempts.pauses.first
+    private var next = Attempts.backoffBounds.first
 
     package init(within limit: Duration) {
         self.limit = limit
@@ -12,21 +12,21 @@ package struct Attempts: Sendable {
     }
 
     /// The remaining time. Never zero, because the caller has already decided to make an attempt.
-    var left: Duration { max(.milliseconds(1), deadline - .now) }
+    var remaining: Duration { max(.milliseconds(1), deadline - .now) }
 
-    var isRetry: Bool { next != Attempts.pauses.first }
+    var isRetry: Bool { next != Attempts.backoffBounds.first }
 
     /// Whether the call has enough time to wait for other calls and share a request with them.
-    var mayShareRequest: Bool { limit >= .milliseconds(500) && left >= .milliseconds(250) }
+    var mayShareRequest: Bool { limit >= .milliseconds(500) && remaining >= .milliseconds(250) }
 
     /// How long the preferred server may take to respond to a probe before another is used.
     var headStart: Duration { min(.milliseconds(100), limit / 8) }
 
     /// The time allowed for one attempt on one server. It is limited because a node without a quorum holds a request
     /// until the request's timeout.
-    package func share(isWrite: Bool, leavesTime: Bool) -> Duration {
-        if leavesTime { return min(left, limit / (isWrite ? 2 : 3)) }
-        return isWrite ? left : min(left, max(.seconds(1), limit / 3))
+    package func attemptTimeout(isWrite: Bool, reservesFailoverTime: Bool) -> Duration {
+        if reservesFailoverTime { return min(remaining, limit / (isWrite ? 2 : 3)) }
+        return isWrite ? remaining : min(remaining, max(.seconds(1), limit / 3))
     }
 
     /// The timeout to send to a server. It is a little shorter than `limit`, so that the response arrives before the
@@ -44,7 +44,7 @@ package struct Attempts: Sendable {
                 return try await attempt(self)
             } catch {
                 guard error.isRetryable else { throw error }
-                if await pause() { continue }
+                if await backoff() { continue }
                 throw StoreError(
                     isWrite ? .notApplied : error.kind, error.message,
                     code: Task.isCancelled ? StoreError.cancelled : error.code)
@@ -54,35 +54,35 @@ package struct Attempts: Sendable {
 
     /// Whether enough time remains for another attempt after the delay. With too little time, the response to a write
     /// could arrive too late to show that the write was not applied.
-    func hasTime(after pause: Duration) -> Bool {
-        ContinuousClock.now + pause + min(.milliseconds(500), limit / 4) < deadline
+    func hasTime(after backoff: Duration) -> Bool {
+        ContinuousClock.now + backoff + min(.milliseconds(500), limit / 4) < deadline
     }
 
     /// Restarts the timeout after an attempt has made progress, so that the next attempt gets the full time.
-    mutating func succeeded() { self = Attempts(within: limit) }
+    mutating func restartTimeout() { self = Attempts(within: limit) }
 
     /// Sleeps for the next backoff delay, if enough time remains.
     /// - Returns: `false` if there is no time for another attempt, or the task is cancelled.
-    mutating func pause() async -> Bool {
-        let pause = takePause()
-        guard hasTime(after: pause) else { return false }
-        return await Attempts.wait(pause)
+    mutating func backoff() async -> Bool {
+        let backoff = takeBackoffDelay()
+        guard hasTime(after: backoff) else { return false }
+        return await Attempts.wait(backoff)
     }
 
     /// Sleeps for the next backoff delay, regardless of the remaining time.
     /// - Returns: `false` if the task is cancelled.
-    mutating func pauseIgnoringDeadline() async -> Bool { await Attempts.wait(takePause()) }
+    mutating func backoffIgnoringDeadline() async -> Bool { await Attempts.wait(takeBackoffDelay()) }
 
     /// Returns the next backoff delay. Jitter shortens it by up to half, so that clients that failed together do not
     /// retry together.
-    private mutating func takePause() -> Duration {
-        defer { next = min(next * 2, Attempts.pauses.longest) }
+    private mutating func takeBackoffDelay() -> Duration {
+        defer { next = min(next * 2, Attempts.backoffBounds.longest) }
         return next * Double.random(in: 0.5...1)
     }
 
     /// Sleeps, and returns `false` if the task is cancelled.
-    package static func wait(_ pause: Duration) async -> Bool {
-        do { try await Task.sleep(for: pause) } catch { return false }
+    package static func wait(_ backoff: Duration) async -> Bool {
+        do { try await Task.sleep(for: backoff) } catch { return false }
         return true
     }
 }

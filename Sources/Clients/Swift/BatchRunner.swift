@@ -43,18 +43,18 @@ package struct BatchRunner<Item: BatchPart> {
     /// Runs the items, and retries those that were not applied while there is time.
     private func complete(_ items: [Item]) async -> [BatchResult] {
         var results = [BatchResult](repeating: BatchResult(), count: items.count)
-        var left = Array(items.indices)
+        var pending = Array(items.indices)
         var attempts = Attempts(within: timeout)
-        while !left.isEmpty {
-            let sent = left.map { items[$0] }
+        while !pending.isEmpty {
+            let sent = pending.map { items[$0] }
             let found: [BatchResult]
             do { found = try await send(sent, &attempts) } catch { found = sent.map { Self.failed($0, error) } }
-            for (index, result) in zip(left, found) { results[index] = result }
-            left = Self.repeatable(left, items, results)
-            if found.contains(where: { $0.error?.code == Reply.cutOff }) {
+            for (index, result) in zip(pending, found) { results[index] = result }
+            pending = Self.retryableIndices(pending, items, results)
+            if found.contains(where: { $0.error?.code == Reply.batchFullCode }) {
                 // The response reached its size limit, so the next request fetches the rest.
-                attempts.succeeded()
-            } else if !left.isEmpty, !(await attempts.pause()) {
+                attempts.restartTimeout()
+            } else if !pending.isEmpty, !(await attempts.backoff()) {
                 break
             }
         }
@@ -64,18 +64,18 @@ package struct BatchRunner<Item: BatchPart> {
     /// The indices of the operations that were not applied, and can be retried without reordering the operations on any
     /// key.
     /// - Parameter tried: indices of `items`, in order.
-    private static func repeatable(_ tried: [Int], _ items: [Item], _ results: [BatchResult]) -> [Int] {
-        var again: [Int] = []
+    private static func retryableIndices(_ tried: [Int], _ items: [Item], _ results: [BatchResult]) -> [Int] {
+        var retries: [Int] = []
         var settled: Set<[UInt8]> = []
         for index in tried.reversed() {
             let key = Array(items[index].key.utf8)
             if results[index].error?.isRetryable == true, !settled.contains(key) {
-                again.append(index)
+                retries.append(index)
             } else {
                 settled.insert(key)
             }
         }
-        return again.reversed()
+        return retries.reversed()
     }
 
     /// The result of an operation whose whole request failed.

@@ -37,9 +37,9 @@ final class CallCombiner: Sendable {
     }
 
     /// How long calls are sent individually after a server has shown that it does not support streamed batches.
-    private static let unsupportedPause: Duration = .seconds(60)
-    /// How long calls are sent individually after a batch with the verdict `.useless`.
-    private static let shortPause: Duration = .seconds(1)
+    private static let unsupportedBackoff: Duration = .seconds(60)
+    /// How long calls are sent individually after a batch with the verdict `.notWorthwhile`.
+    private static let failureBackoff: Duration = .seconds(1)
 
     private let transport: Transport
     private let lanes: Mutex<[Destination: Lane]> = Mutex([:])
@@ -49,15 +49,15 @@ final class CallCombiner: Sendable {
 
     /// Sends the call in a batch and returns its outcome, or returns `.alone` if the caller must send its own request.
     /// - Parameters:
-    ///   - patience: how long the call may wait to learn whether the server supports streamed batches.
+    ///   - supportCheckTimeout: how long the call may wait to learn whether the server supports streamed batches.
     ///   - makeCall: returns `nil` if the call cannot be combined.
     func submit(
-        to destination: Destination, headers: [(String, String)], patience: Duration,
+        to destination: Destination, headers: [(String, String)], supportCheckTimeout: Duration,
         _ makeCall: () throws(StoreError) -> CombinedCall?
     ) async throws(StoreError) -> CombinedCall.Delivery {
         var admission: Admission = admit(to: destination, headers: headers)
         if case .undecided = admission {
-            await awaitSupportCheck(of: destination, limit: patience)
+            await awaitSupportCheck(of: destination, limit: supportCheckTimeout)
             admission = admit(to: destination, headers: headers)
         }
         switch admission {
@@ -147,8 +147,8 @@ final class CallCombiner: Sendable {
                 switch verdict {
                 case .worked where slot == nil: (lane.isSupported, lane.pausedUntil) = (true, nil)
                 case .worked: break
-                case .useless: lane.pausedUntil = .now + Self.shortPause
-                case .unsupported: (lane.isSupported, lane.pausedUntil) = (false, .now + Self.unsupportedPause)
+                case .notWorthwhile: lane.pausedUntil = .now + Self.failureBackoff
+                case .unsupported: (lane.isSupported, lane.pausedUntil) = (false, .now + Self.unsupportedBackoff)
                 }
             }
             if slot == nil { checks.wakeAll() }

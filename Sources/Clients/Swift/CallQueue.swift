@@ -6,8 +6,8 @@ struct CallQueue<Call: Sendable>: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     /// The maximum time that an in-flight request, which may be stalled, can keep calls waiting.
-    static var patience: Duration { .milliseconds(10) }
-    private static var maximumFlights: Int { 2 }
+    static var maximumQueueDelay: Duration { .milliseconds(10) }
+    private static var maximumInFlight: Int { 2 }
     /// The maximum number of calls in a request. A node runs this many operations of a batch concurrently, so no call
     /// waits for a stalled operation.
     private static var maximumCalls: Int { 64 }
@@ -15,16 +15,18 @@ struct CallQueue<Call: Sendable>: Sendable {
     /// fast path.
     private static var targetBytes: Int { 46 << 10 }
 
-    private var flights: [(id: UInt64, since: Instant)] = []
+    private var inFlight: [(id: UInt64, since: Instant)] = []
     private var lastID: UInt64 = 0
     private var waiting: [Call] = []
     private var waitingBytes: Int = 0
 
     /// The latest time at which `takeRequest` returns the waiting calls, or `nil` if there are none.
-    var dueAt: Instant? { waiting.isEmpty ? nil : flights.first.map { $0.since + Self.patience } }
+    var dueAt: Instant? { waiting.isEmpty ? nil : inFlight.first.map { $0.since + Self.maximumQueueDelay } }
 
     /// Starts a request for a single call. Returns `nil` if the call should be queued instead.
-    mutating func startAlone(at now: Instant) -> UInt64? { waiting.isEmpty && hasSpace(at: now) ? start(at: now) : nil }
+    mutating func startAlone(at now: Instant) -> UInt64? {
+        waiting.isEmpty && hasCapacity(at: now) ? start(at: now) : nil
+    }
 
     mutating func add(_ call: Call, bytes: Int) {
         waiting.append(call)
@@ -34,23 +36,23 @@ struct CallQueue<Call: Sendable>: Sendable {
     /// Removes and returns the calls to send now. Call this after each change, and at `dueAt`.
     mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
         let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
-        guard !waiting.isEmpty, hasSpace(at: now) || isFull else { return nil }
+        guard !waiting.isEmpty, hasCapacity(at: now) || isFull else { return nil }
         waitingBytes = 0
         return (start(at: now), exchange(&waiting, with: []))
     }
 
-    mutating func finish(_ id: UInt64) { flights.removeAll { $0.id == id } }
+    mutating func finish(_ id: UInt64) { inFlight.removeAll { $0.id == id } }
 
-    private mutating func hasSpace(at now: Instant) -> Bool {
-        flights.removeAll { now >= $0.since + Self.patience }
-        return flights.count < Self.maximumFlights
+    private mutating func hasCapacity(at now: Instant) -> Bool {
+        inFlight.removeAll { now >= $0.since + Self.maximumQueueDelay }
+        return inFlight.count < Self.maximumInFlight
     }
 
     private mutating func start(at now: Instant) -> UInt64 {
         lastID += 1
         // Full requests are sent even beyond the limit. They are not tracked, so they cannot prolong another call's
         // wait.
-        if flights.count < Self.maximumFlights { flights.append((lastID, now)) }
+        if inFlight.count < Self.maximumInFlight { inFlight.append((lastID, now)) }
         return lastID
     }
 }

@@ -24,12 +24,12 @@ final class ConnectionPools: Sendable {
     /// applies first and the rejection comes with a reason.
     private static let streams: Int = 65_535
 
-    private let encryption: TLSConfiguration?
+    private let tlsSettings: TLSConfiguration?
     private let traces: Bool
     private let clients = Mutex<[Key: HTTPClient]>([:])
 
-    init(encryption: TLSConfiguration?, traces: Bool) {
-        self.encryption = encryption
+    init(tlsSettings: TLSConfiguration?, traces: Bool) {
+        self.tlsSettings = tlsSettings
         self.traces = traces
     }
 
@@ -52,7 +52,7 @@ final class ConnectionPools: Sendable {
             let client: HTTPClient = ConnectionSettings(
                 connectTimeout: Self.connectTimeout, readTimeout: heartbeatSeconds.map { .seconds(Int64(2 * $0 + 8)) },
                 connectionsPerHost: heartbeatSeconds == nil ? Self.connections : Self.streams
-            ).makeClient(on: group, tls: encryption, traces: traces)
+            ).makeClient(on: group, tls: tlsSettings, traces: traces)
             clients[key] = client
             return client
         }

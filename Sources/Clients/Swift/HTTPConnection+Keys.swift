@@ -4,8 +4,8 @@ internal import KVProtocols
 /// Single-key requests.
 extension HTTPConnection {
     func get(_ key: String) async throws(StoreError) -> Entry? {
-        let place = try Arguments.key(key)
-        var request = Request(.get, Request.path(key), key: place, headers: [("accept", Reply.rawType)])
+        let parsedKey = try Arguments.key(key)
+        var request = Request(.get, Request.path(key), key: parsedKey, headers: [("accept", Reply.rawType)])
         request.operation = .get(key)
         return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
             try reply.unlessAbsent { () throws(StoreError) in
@@ -41,8 +41,8 @@ extension HTTPConnection {
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
-        let place = try Arguments.key(key)
-        var request = Request(.delete, Request.path(key), key: place, headers: condition.headers, isWrite: true)
+        let parsedKey = try Arguments.key(key)
+        var request = Request(.delete, Request.path(key), key: parsedKey, headers: condition.headers, isWrite: true)
         if condition == .always { request.operation = .delete(key) }
         try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
     }
@@ -50,9 +50,9 @@ extension HTTPConnection {
     func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
         var fields = "\"by\":\(amount)"
         if let ttl { fields += ",\"ttl\":\(try Arguments.seconds(ttl))" }
-        let place = try Arguments.key(key)
+        let parsedKey = try Arguments.key(key)
         var request = Request(
-            .post, Request.path(key) + "/increment", key: place, headers: [("content-type", Reply.jsonType)],
+            .post, Request.path(key) + "/increment", key: parsedKey, headers: [("content-type", Reply.jsonType)],
             body: Array("{\(fields)}".utf8), isWrite: true)
         request.operation = .increment(key, by: amount, ttl: ttl)
         return try await call(request, combined: \.number) { reply throws(StoreError) in

@@ -9,7 +9,7 @@ extension HTTPConnection {
         if listing.values { query.append(("values", "true")) }
         query.append(("limit", String(listing.pageSize)))
         if !cursor.isEmpty { query.append(("cursor", cursor)) }
-        return try await call(Request(.get, "/keys", query, isTimed: false)) { reply throws(StoreError) in
+        return try await call(Request(.get, "/keys", query, sendsTimeout: false)) { reply throws(StoreError) in
             let document = try reply.document(KeysDocument.self)
             let page = try ListingPage(
                 keys: document.keys.map(\.key), entries: listing.values ? document.keys.compactMap { Entry($0) } : [],

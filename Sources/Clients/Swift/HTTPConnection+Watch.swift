@@ -7,16 +7,16 @@ extension HTTPConnection {
         _ target: WatchTarget, after position: String?, _ attempts: Attempts
     ) async throws(StoreError) -> any WatchSource {
         let heartbeat = try target.heartbeat.map(Arguments.heartbeat)
-        let server = try await select(nil, isCautious: true, attempts)
+        let server = try await select(nil, requiresRecentResponse: true, attempts)
         let address = server.address
         var query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
         if let heartbeat { query.append(("heartbeat", String(heartbeat))) }
         let response: Transport.EventResponse
         do throws(TransportFailure) {
             response = try await transport.events(
-                Request(.get, "/watch", query, isTimed: false).target(within: attempts.left), from: address,
+                Request(.get, "/watch", query, sendsTimeout: false).target(within: attempts.remaining), from: address,
                 headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
-                within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
+                within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
             report(failure, at: address)

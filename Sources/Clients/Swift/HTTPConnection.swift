@@ -5,18 +5,18 @@ internal import KVProtocols
 struct HTTPConnection: StoreConnection {
     let timeout: Duration
     let transport: Transport
-    let directory: Directory
+    let routing: RoutingState
     private let combiner: CallCombiner
 
-    init(_ transport: Transport, _ directory: Directory, timeout: Duration) {
+    init(_ transport: Transport, _ routing: RoutingState, timeout: Duration) {
         self.transport = transport
-        self.directory = directory
+        self.routing = routing
         self.timeout = timeout
         combiner = CallCombiner(transport)
     }
 
     /// Returns a connection with a different timeout. It has its own combiner, because combined calls share a deadline.
-    func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, directory, timeout: timeout) }
+    func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, routing, timeout: timeout) }
 
     /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
@@ -35,7 +35,8 @@ struct HTTPConnection: StoreConnection {
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         try await attempts.run(isWrite: request.isWrite) { attempts throws(StoreError) in
-            let server = try await select(request.key, isCautious: request.isWrite || attempts.isRetry, attempts)
+            let server = try await select(
+                request.key, requiresRecentResponse: request.isWrite || attempts.isRetry, attempts)
             switch try await combine(request, server, attempts) {
             case .alone(let slot):
                 defer { if let slot { combiner.release(slot) } }
@@ -54,29 +55,30 @@ struct HTTPConnection: StoreConnection {
         var address: ServerAddress
         var headers: [(String, String)]
         /// Whether the attempt must leave time for another server.
-        var leavesTime: Bool
+        var reservesFailoverTime: Bool
     }
 
     /// Selects a server, and waits until one is usable. Probes outlive the call, so a slow address delays only the
     /// first request.
-    func select(_ key: Key?, isCautious: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
+    func select(_ key: Key?, requiresRecentResponse: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
         let search = ServerSelector.Search(
-            key: key, isCautious: isCautious, began: .now, headStart: attempts.headStart, isRetry: attempts.isRetry)
+            key: key, requiresRecentResponse: requiresRecentResponse, began: .now, headStart: attempts.headStart,
+            isRetry: attempts.isRetry)
         while !Task.isCancelled {
-            let seen = directory.waiters.finished
-            let (decision, probes) = directory.update { $0.step(search, .now) }
+            let seen = routing.waiters.finished
+            let (decision, probes) = routing.update { $0.step(search, .now) }
             for probe in probes { Task { await probe.run(for: self) } }
             switch decision {
             case .use(let address):
-                return directory.read {
+                return routing.read {
                     Selection(
                         address: address, headers: Transport.headers(clusterID: $0.topology.requiredID(at: address)),
-                        leavesTime: $0.topology.all.count > 1 && !attempts.isRetry)
+                        reservesFailoverTime: $0.topology.all.count > 1 && !attempts.isRetry)
                 }
             case .fail(let error): throw error
             case .wait:
-                guard attempts.hasTime(after: .zero) else { throw directory.read { $0.failure } }
-                await directory.waiters.wait(after: seen, limit: search.headStart / 4)
+                guard attempts.hasTime(after: .zero) else { throw routing.read { $0.failure } }
+                await routing.waiters.wait(after: seen, limit: search.headStart / 4)
             }
         }
         throw StoreError(.unavailable, "the call was cancelled before its request was sent")
@@ -87,10 +89,13 @@ struct HTTPConnection: StoreConnection {
     {
         guard let operation = request.operation, attempts.mayShareRequest else { return .alone(nil) }
         let destination = CallCombiner.Destination(address: server.address, isWrite: request.isWrite)
-        return try await combiner.submit(to: destination, headers: server.headers, patience: attempts.left / 3) {
+        return try await combiner.submit(
+            to: destination, headers: server.headers, supportCheckTimeout: attempts.remaining / 3
+        ) {
             () throws(StoreError) in
             let due: ContinuousClock.Instant =
-                .now + attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
+                .now
+                + attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
             return try CombinedCall(operation, deadlines: (due, request.isWrite ? attempts.deadline : due))
         }
     }
@@ -100,10 +105,10 @@ struct HTTPConnection: StoreConnection {
         _ result: BatchResult, to request: Request, from address: ServerAddress, leader: String?,
         _ convert: (BatchResult) -> Result?
     ) throws(StoreError) -> Result {
-        let hasWorked: Bool = result.error.map { $0.kind == .invalid } ?? true
-        directory.update {
-            if hasWorked { $0.worked(address, .now) }
-            if let key = request.key, let leader = leader { $0.heard(key, ledBy: leader) }
+        let isServerHealthy: Bool = result.error.map { $0.kind == .invalid } ?? true
+        routing.update {
+            if isServerHealthy { $0.recordSuccess(address, .now) }
+            if let key = request.key, let leader = leader { $0.recordLeader(key, ledBy: leader) }
         }
         if result.error == nil, let value = convert(result) { return value }
         let error: StoreError =
@@ -117,7 +122,7 @@ struct HTTPConnection: StoreConnection {
     func exchange<Result>(
         _ request: Request, _ server: Selection, _ attempts: Attempts, _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        let limit = attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
+        let limit = attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
         do throws(StoreError) {
             let response: ServerResponse
             do throws(TransportFailure) {
@@ -126,14 +131,14 @@ struct HTTPConnection: StoreConnection {
                 response = try await transport.send(
                     request.method, request.target(within: limit), to: server.address,
                     headers: request.headers + server.headers, body: request.body,
-                    within: request.isWrite ? attempts.left : limit)
+                    within: request.isWrite ? attempts.remaining : limit)
             } catch {
                 throw StoreError(error, from: server.address, isWrite: request.isWrite)
             }
             let leader = response.header("kv-leader")
-            directory.update {
-                if response.status < 500, response.isFromNode { $0.worked(server.address, .now) }
-                if let key = request.key, !leader.isEmpty { $0.heard(key, ledBy: leader) }
+            routing.update {
+                if response.status < 500, response.isFromNode { $0.recordSuccess(server.address, .now) }
+                if let key = request.key, !leader.isEmpty { $0.recordLeader(key, ledBy: leader) }
             }
             let reply = Reply(response: response, address: server.address, isWrite: request.isWrite)
             if response.status >= 400 {
@@ -150,25 +155,27 @@ struct HTTPConnection: StoreConnection {
 
     /// Marks the address as failed if another server might not have this error.
     func report(_ error: StoreError, at address: ServerAddress) {
-        guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled, error.code != Reply.cutOff
+        guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled,
+            error.code != Reply.batchFullCode
         else { return }
-        directory.update { $0.failed(address, error, .now) }
+        routing.update { $0.recordFailure(address, error, .now) }
     }
 }
 
 extension StoreError {
     /// The error of a call whose request got no response.
-    init(_ silence: TransportFailure, from address: ServerAddress, isWrite: Bool) {
-        let message = "no response from \(address): \(silence.reason)"
-        if silence.isUntrusted {
+    init(_ transportFailure: TransportFailure, from address: ServerAddress, isWrite: Bool) {
+        let message = "no response from \(address): \(transportFailure.reason)"
+        if transportFailure.isUntrusted {
             self.init(.notThisStore, message + "; pass the path of the cluster's ca.crt as the authority")
-        } else if isWrite, !silence.isUnsent {
-            self.init(.outcomeUnknown, message, code: silence.isCancelled ? StoreError.cancelled : "")
-        } else if silence.isTransient || silence.isCancelled {
+        } else if isWrite, !transportFailure.isUnsent {
+            self.init(.outcomeUnknown, message, code: transportFailure.isCancelled ? StoreError.cancelled : "")
+        } else if transportFailure.isTransient || transportFailure.isCancelled {
             self.init(
-                isWrite ? .notApplied : .unavailable, message, code: silence.isCancelled ? StoreError.cancelled : "")
+                isWrite ? .notApplied : .unavailable, message,
+                code: transportFailure.isCancelled ? StoreError.cancelled : "")
         } else {
-            self.init(silence.isUnsent ? .invalid : .notThisStore, message)
+            self.init(transportFailure.isUnsent ? .invalid : .notThisStore, message)
         }
     }
 }

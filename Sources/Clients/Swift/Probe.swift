@@ -5,18 +5,18 @@ struct Probe: Sendable {
     let address: ServerAddress
     /// The cluster ID that the server must confirm. Set for a discovered address.
     let requiredID: String?
-    let asksForMap: Bool
+    let fetchesMap: Bool
     let checksHealth: Bool
 
     /// Runs the probe, and records the result in the client's routing state.
     func run(for client: HTTPConnection) async {
-        defer { client.directory.waiters.wakeAll() }
+        defer { client.routing.waiters.wakeAll() }
         do throws(StoreError) {
-            let isController = asksForMap ? try await identify(client) : false
+            let isController = fetchesMap ? try await identify(client) : false
             if checksHealth, !isController { try await checkHealth(client) }
-            client.directory.update { $0.probed(address, nil, .now) }
+            client.routing.update { $0.recordProbe(address, nil, .now) }
         } catch {
-            client.directory.update { $0.probed(address, error, .now) }
+            client.routing.update { $0.recordProbe(address, error, .now) }
         }
     }
 
@@ -26,11 +26,11 @@ struct Probe: Sendable {
         if reply.response.status >= 400 {
             let error = reply.failure()
             guard error.code == "unknown_path", reply.response.isFromNode else { throw error }
-            client.directory.update { $0.topology.take(node: reply.response.header("kv-served-by"), at: address) }
+            client.routing.update { $0.topology.take(node: reply.response.header("kv-served-by"), at: address) }
             return false
         }
         let map = try reply.document(MapDocument.self)
-        guard client.directory.update({ $0.topology.take(map, from: address, access: client.transport.access) }) else {
+        guard client.routing.update({ $0.topology.take(map, from: address, access: client.transport.access) }) else {
             throw reply.foreignResponseError()
         }
         return true

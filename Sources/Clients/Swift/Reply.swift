@@ -8,7 +8,7 @@ struct Reply {
     static let rawType = "application/octet-stream"
     static let jsonType = "application/json"
     /// The number of characters of a server's message that are kept in the error.
-    private static let longestDetail = 1_000
+    private static let maximumDetailLength = 1_000
 
     let response: ServerResponse
     let address: ServerAddress
@@ -19,9 +19,9 @@ struct Reply {
     ///   transit.
     func expect(_ status: Int, type: String? = nil) throws(StoreError) {
         // A body without a length ends when the connection closes, so it may be truncated.
-        let isWhole =
+        let isComplete =
             status == 204 || !response.header("content-length").isEmpty || !response.header("transfer-encoding").isEmpty
-        guard response.status == status, response.header("content-encoding").isEmpty, isWhole,
+        guard response.status == status, response.header("content-encoding").isEmpty, isComplete,
             type == nil || mediaType == type, status != 204 || response.isFromNode
         else { throw foreignResponseError() }
     }
@@ -89,14 +89,14 @@ struct Reply {
         guard let code = problem.code, problem.type == "urn:kv:problem:\(code)", let status = problem.status else {
             return nil
         }
-        var message = String((problem.detail ?? problem.title ?? code).prefix(longestDetail))
+        var message = String((problem.detail ?? problem.title ?? code).prefix(maximumDetailLength))
         if let id = problem.requestID { message += " (request \(id.prefix(64)))" }
         return StoreError(
             status: status, code: code, outcome: problem.outcome, message, isWrite: isWrite, version: version)
     }
 
     /// The code for operations that were not run because the batch response reached its size limit.
-    static let cutOff = "batch_answer_full"
+    static let batchFullCode = "batch_answer_full"
 
     /// The error for a response that another service wrote or altered. A write may still have reached the store.
     func foreignResponseError() -> StoreError {

@@ -12,13 +12,13 @@ struct Request: Sendable {
     var body: [UInt8]?
     var isWrite: Bool
     /// Whether the request sends its timeout to the server.
-    var isTimed: Bool
+    var sendsTimeout: Bool
     /// The same call as an operation of a batch, if it can share a request with other calls.
     var operation: BatchOperation?
 
     init(
         _ method: Transport.Method, _ path: String, _ query: [(String, String)] = [], key: Key? = nil,
-        headers: [(String, String)] = [], body: [UInt8]? = nil, isWrite: Bool = false, isTimed: Bool = true
+        headers: [(String, String)] = [], body: [UInt8]? = nil, isWrite: Bool = false, sendsTimeout: Bool = true
     ) {
         self.method = method
         self.path = path
@@ -27,13 +27,13 @@ struct Request: Sendable {
         self.headers = headers
         self.body = body
         self.isWrite = isWrite
-        self.isTimed = isTimed
+        self.sendsTimeout = sendsTimeout
     }
 
     /// The path and query for a request with this timeout.
     func target(within limit: Duration) -> String {
         var query = query
-        if isTimed { query.append(("timeout", String(Attempts.serverMilliseconds(within: limit)))) }
+        if sendsTimeout { query.append(("timeout", String(Attempts.serverMilliseconds(within: limit)))) }
         let pairs = query.map { "\($0)=\($1.percentEncoded)" }
         return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
     }

@@ -10,8 +10,8 @@ struct ServerSelector: Sendable {
     /// One attempt's search for a server.
     struct Search: Sendable {
         var key: Key?
-        /// Whether the server must have responded within `recently`.
-        var isCautious: Bool
+        /// Whether the server must have responded within `freshnessWindow`.
+        var requiresRecentResponse: Bool
         var began: Instant
         /// How long to wait for a probe of the preferred server before using a less suitable server.
         var headStart: Duration
@@ -19,7 +19,7 @@ struct ServerSelector: Sendable {
         /// several addresses.
         var isRetry = false
         /// A random number that selects the node if no leader is known.
-        var spread = Int.random(in: 0..<Int.max)
+        var randomIndex = Int.random(in: 0..<Int.max)
     }
 
     enum Decision: Hashable, Sendable {
@@ -36,7 +36,7 @@ struct ServerSelector: Sendable {
         var probingSince: Instant?
     }
 
-    private static let recently = Duration.seconds(1)
+    private static let freshnessWindow = Duration.seconds(1)
     private static let mapInterval = Duration.seconds(5)
     /// The bounds of the delay before a failed address is probed again, while other addresses work.
     private static let backoffs = (first: Duration.milliseconds(250), longest: Duration.seconds(30))
@@ -49,7 +49,8 @@ struct ServerSelector: Sendable {
 
     init(_ topology: Topology) { self.topology = topology }
 
-    /// Decides the next step of a search. The caller must run the returned probes, and report each result to `probed`.
+    /// Decides the next step of a search. The caller must run the returned probes, and report each result to
+    /// `recordProbe`.
     mutating func step(_ search: Search, _ now: Instant) -> (decision: Decision, probes: [Probe]) {
         defer { probes = [] }
         if isMapStale, now >= nextMapRequest ?? now {
@@ -64,30 +65,30 @@ struct ServerSelector: Sendable {
     }
 
     private mutating func decide(_ search: Search, _ now: Instant) -> Decision {
-        let preferred = search.key.flatMap { topology.leader(of: $0) } ?? anyNode(search.spread)
+        let preferred = search.key.flatMap { topology.leader(of: $0) } ?? anyNode(search.randomIndex)
         for address in preferred {
             if isUsable(address, search, now) { return .use(address) }
             if !isBackingOff(address, now) { probe(address, now) }
         }
-        if preferred.contains(where: { isAwaited($0, search, now) }) { return .wait }
+        if preferred.contains(where: { isProbePending($0, search, now) }) { return .wait }
         let all = topology.all
         if let address = all.first(where: { isUsable($0, search, now) }) { return .use(address) }
         let cutoff = max(search.began, now - Self.backoffs.first)
         for address in all where health[address]?.failure.map({ $0.at < cutoff }) ?? true { probe(address, now) }
-        if all.contains(where: { isAwaited($0, search, now) }) { return .wait }
+        if all.contains(where: { isProbePending($0, search, now) }) { return .wait }
         // A server that is not ready may still serve this key, or report why it cannot.
         let degraded = all.filter { address in
             guard let failure = health[address]?.failure, failure.at >= cutoff else { return false }
             return failure.error.isDegradation
         }
-        if !degraded.isEmpty { return .use(degraded[search.spread % degraded.count]) }
+        if !degraded.isEmpty { return .use(degraded[search.randomIndex % degraded.count]) }
         return all.contains { health[$0]?.probingSince != nil } ? .wait : .fail(failure)
     }
 
     /// Why no server is usable. The error is permanent only if every address from the application has a permanent
     /// error.
     var failure: StoreError {
-        let errors = topology.given.map {
+        let errors = topology.seeds.map {
             health[$0]?.failure?.error ?? StoreError(.unavailable, "no response from \($0): the request timed out")
         }
         if let first = errors.first, errors.allSatisfy({ [.refused, .notThisStore, .invalid].contains($0.kind) }) {
@@ -98,11 +99,11 @@ struct ServerSelector: Sendable {
 
     // MARK: Results
 
-    mutating func worked(_ address: ServerAddress, _ now: Instant) {
+    mutating func recordSuccess(_ address: ServerAddress, _ now: Instant) {
         health[address] = Health(respondedAt: now, probingSince: health[address]?.probingSince)
     }
 
-    mutating func failed(_ address: ServerAddress, _ error: StoreError, _ now: Instant) {
+    mutating func recordFailure(_ address: ServerAddress, _ error: StoreError, _ now: Instant) {
         isMapStale = true
         var state = health[address] ?? Health()
         // Requests that fail together increase the backoff only once.
@@ -116,22 +117,22 @@ struct ServerSelector: Sendable {
 
     /// Records a probe's result. A successful probe does not reset the backoff, because a server can pass probes and
     /// still fail requests.
-    mutating func probed(_ address: ServerAddress, _ error: StoreError?, _ now: Instant) {
+    mutating func recordProbe(_ address: ServerAddress, _ error: StoreError?, _ now: Instant) {
         health[address]?.probingSince = nil
-        if let error { return failed(address, error, now) }
+        if let error { return recordFailure(address, error, now) }
         health[address] = Health(respondedAt: now, backoff: health[address]?.backoff ?? .zero)
     }
 
-    mutating func heard(_ key: Key, ledBy leader: String) {
+    mutating func recordLeader(_ key: Key, ledBy leader: String) {
         topology.note(leader: leader, of: key)
         if topology.nodes[leader] == nil { isMapStale = true }
     }
 
     // MARK: Addresses
 
-    private func anyNode(_ spread: Int) -> [ServerAddress] {
+    private func anyNode(_ randomIndex: Int) -> [ServerAddress] {
         let nodes = Array(topology.nodes.values)
-        return nodes.isEmpty ? [] : nodes[spread % nodes.count]
+        return nodes.isEmpty ? [] : nodes[randomIndex % nodes.count]
     }
 
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
@@ -139,10 +140,10 @@ struct ServerSelector: Sendable {
         if topology.all.count == 1 { return true }
         // While a probe is pending, responses from before the probe are ignored.
         if let since = state.probingSince, time < since { return false }
-        return !search.isCautious || time >= search.began - (search.isRetry ? .zero : Self.recently)
+        return !search.requiresRecentResponse || time >= search.began - (search.isRetry ? .zero : Self.freshnessWindow)
     }
 
-    private func isAwaited(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
+    private func isProbePending(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], state.failure == nil, let since = state.probingSince else { return false }
         return now < since + search.headStart
     }
@@ -157,12 +158,14 @@ struct ServerSelector: Sendable {
         guard health[address]?.probingSince == nil else { return }
         health[address, default: Health()].probingSince = now
         let id = topology.requiredID(at: address)
-        let isOnly = topology.all.count == 1
-        let isDoubted = !topology.identified.contains(address) || health[address]?.failure?.error.kind == .notThisStore
+        let isOnlyAddress = topology.all.count == 1
+        let needsIdentification =
+            !topology.identified.contains(address) || health[address]?.failure?.error.kind == .notThisStore
         probes.append(
             Probe(
-                address: address, requiredID: id, asksForMap: id == nil && (forMap || isOnly || isDoubted),
-                checksHealth: !isOnly))
+                address: address, requiredID: id,
+                fetchesMap: id == nil && (forMap || isOnlyAddress || needsIdentification),
+                checksHealth: !isOnlyAddress))
     }
 }
 

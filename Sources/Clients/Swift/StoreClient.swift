@@ -26,7 +26,7 @@ public struct StoreClient: Sendable {
     public let timeout: Duration
 
     let connection: any StoreConnection
-    private(set) var turns = UpdateSerializer()
+    private(set) var updateSerializer = UpdateSerializer()
 
     /// Creates a client without connecting. The first call requests the cluster map from all addresses.
     /// - Parameters:
@@ -50,15 +50,15 @@ public struct StoreClient: Sendable {
     ) throws(StoreError) {
         try Arguments.check(timeout: timeout)
         guard !addresses.isEmpty else { throw StoreError(.invalid, "at least one address is required") }
-        var given: [ServerAddress] = []
+        var seeds: [ServerAddress] = []
         for text in addresses {
             let address = try ServerAddress(text, isEncrypted: access.defaultsToTLS)
             guard access.mayBeSent(to: address) else {
                 throw StoreError(.invalid, "cannot send the token to \(address) in clear text; use https://")
             }
-            given.append(address)
+            seeds.append(address)
         }
-        self.init(given, Transport(access), timeout, discoversNodes: discoversNodes)
+        self.init(seeds, Transport(access), timeout, discoversNodes: discoversNodes)
     }
 
     /// As above, with the addresses as separate arguments.
@@ -71,7 +71,7 @@ public struct StoreClient: Sendable {
     /// Creates a client that shares its connections with other clients.
     package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
     {
-        self.init(HTTPConnection(transport, Directory(addresses, discoversNodes: discoversNodes), timeout: timeout))
+        self.init(HTTPConnection(transport, RoutingState(addresses, discoversNodes: discoversNodes), timeout: timeout))
     }
 
     package init(_ connection: some StoreConnection) {
@@ -84,7 +84,7 @@ public struct StoreClient: Sendable {
     public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
         try Arguments.check(timeout: timeout)
         var client = StoreClient(connection.with(timeout: timeout))
-        client.turns = turns
+        client.updateSerializer = updateSerializer
         return client
     }
 

@@ -7,7 +7,7 @@ package import KVProtocols
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
     /// Counts the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this process.
-    var holders: Holders? { get }
+    var holders: HolderCounter? { get }
 
     /// The same connection with another timeout.
     func with(timeout: Duration) -> Self
@@ -44,7 +44,7 @@ package protocol StoreConnection: Sendable {
 }
 
 extension StoreConnection {
-    package var holders: Holders? { nil }
+    package var holders: HolderCounter? { nil }
 }
 
 /// When a written value expires.

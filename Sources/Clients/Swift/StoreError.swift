@@ -74,7 +74,8 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
             case (412, "condition_failed"): .conflict
             case (401, _), (403, _), (429, _), (_, "encryption_required"): .refused
             case _ where isWrite && isUnknown: .outcomeUnknown
-            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, Reply.cutOff), (_, Reply.wrongCluster):
+            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, Reply.batchFullCode),
+                (_, Reply.wrongCluster):
                 isWrite ? .notApplied : .unavailable
             default: .invalid
             }

@@ -11,7 +11,7 @@ final class StreamedBatch: Sendable {
     enum Verdict {
         case worked
         /// The batch failed, or had values so large that separate requests are cheaper.
-        case useless
+        case notWorthwhile
         case unsupported
     }
 
@@ -48,7 +48,7 @@ final class StreamedBatch: Sendable {
             ) { self.takeLines(from: &$0) }
         } catch {
             for call in calls { call.deliver(.failure(StoreError(error, from: address, isWrite: call.isWrite))) }
-            return .useless
+            return .notWorthwhile
         }
         return finish(with: response)
     }
@@ -64,9 +64,9 @@ final class StreamedBatch: Sendable {
         // batch.
         let isTemporary: Bool = error.isRetryable && !["", "overloaded"].contains(error.code)
         if response.status >= 500, isTemporary, !calls.isEmpty { return .worked }
-        if response.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }
+        if response.status >= 500 || isRejected && error.code != "unknown_parameter" { return .notWorthwhile }
         guard Self.isStream(response), bytes > 0, !isMalformed else { return .unsupported }
-        return bytes > Self.largeResponseBytes ? .useless : .worked
+        return bytes > Self.largeResponseBytes ? .notWorthwhile : .worked
     }
 
     private static func isStream(_ response: ServerResponse) -> Bool {
@@ -95,7 +95,7 @@ final class StreamedBatch: Sendable {
     private func deliver(_ streamed: StreamedResult, from server: String) -> Bool {
         guard calls.indices.contains(streamed.index), let result = streamed.result(of: calls[streamed.index].operation)
         else { return false }
-        let isCutOff: Bool = result.error?.code == Reply.cutOff && !calls[streamed.index].isWrite
+        let isCutOff: Bool = result.error?.code == Reply.batchFullCode && !calls[streamed.index].isWrite
         // Only a leader executes an operation, but any node can reject it.
         let leader: String? = streamed.leader ?? (result.error == nil ? server : nil)
         calls[streamed.index].deliver(isCutOff ? .alone(nil) : .result(result, leader: leader))

@@ -4,15 +4,15 @@ internal import KVProtocols
 /// The addresses of a cluster's servers and the leaders of its keys, as far as a client knows them.
 struct Topology: Sendable {
     /// The addresses that the application provided. They define which cluster the client belongs to.
-    let given: [ServerAddress]
+    let seeds: [ServerAddress]
     let discoversNodes: Bool
     /// All addresses without duplicates, node addresses first.
     private(set) var all: [ServerAddress]
     /// Each node's addresses in order of preference.
     private(set) var nodes: [String: [ServerAddress]] = [:]
-    /// The addresses in `given` that have responded as a server of the store.
+    /// The addresses in `seeds` that have responded as a server of the store.
     private(set) var identified: Set<ServerAddress> = []
-    private var givenNodes: [ServerAddress: String] = [:]
+    private var seedNodeNames: [ServerAddress: String] = [:]
     private var discovered: [String: [ServerAddress]] = [:]
     private var clusterID: String?
     /// The leaders' names by partition, or by slot until the number of partitions is known.
@@ -20,23 +20,23 @@ struct Topology: Sendable {
     private var slotsPerLeader = 1
 
     init(_ addresses: [ServerAddress], discoversNodes: Bool) {
-        given = Self.unique(addresses)
-        all = given
+        seeds = Self.unique(addresses)
+        all = seeds
         self.discoversNodes = discoversNodes
     }
 
-    /// The addresses in `given` that are, or may be, controllers.
-    var mapSources: [ServerAddress] { given.filter { givenNodes[$0] == nil } }
+    /// The addresses in `seeds` that are, or may be, controllers.
+    var mapSources: [ServerAddress] { seeds.filter { seedNodeNames[$0] == nil } }
 
-    /// The cluster ID that the server at a discovered address must have; `nil` for an address in `given`.
-    func requiredID(at address: ServerAddress) -> String? { given.contains(address) ? nil : clusterID }
+    /// The cluster ID that the server at a discovered address must have; `nil` for an address in `seeds`.
+    func requiredID(at address: ServerAddress) -> String? { seeds.contains(address) ? nil : clusterID }
 
     func leader(of key: Key) -> [ServerAddress]? { leaders[index(of: key)].flatMap { nodes[$0] } }
 
     mutating func note(leader: String, of key: Key) { leaders[index(of: key)] = nodes[leader] == nil ? nil : leader }
 
     mutating func take(node name: String, at address: ServerAddress) {
-        givenNodes[address] = name
+        seedNodeNames[address] = name
         rebuild(identifying: address)
     }
 
@@ -68,8 +68,8 @@ struct Topology: Sendable {
     private mutating func rebuild(identifying address: ServerAddress) {
         identified.insert(address)
         nodes = discovered
-        for (address, name) in givenNodes { nodes[name] = Self.unique([address] + nodes[name, default: []]) }
-        all = Self.unique(nodes.values.shuffled().flatMap { $0 } + given)
+        for (address, name) in seedNodeNames { nodes[name] = Self.unique([address] + nodes[name, default: []]) }
+        all = Self.unique(nodes.values.shuffled().flatMap { $0 } + seeds)
     }
 
     private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / slotsPerLeader }

@@ -12,17 +12,17 @@ extension HTTPClient {
     ///
     /// The client must run on a single event loop. If a request and its connection are on different loops, the response
     /// can arrive before the request body is complete, and AsyncHTTPClient 1.37 traps if the connection then closes.
-    /// - Parameter lastStart: when the request is withdrawn if it has no connection yet. The connection attempt
+    /// - Parameter connectDeadline: when the request is withdrawn if it has no connection yet. The connection attempt
     ///   continues.
     package func sendOnce(
-        _ request: HTTPClient.Request, startingBy lastStart: NIODeadline? = nil, until deadline: NIODeadline,
+        _ request: HTTPClient.Request, startingBy connectDeadline: NIODeadline? = nil, until deadline: NIODeadline,
         onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
         // The request's head is written on the same loop, so it cannot be sent between the check and the withdrawal.
-        let withdrawal: Scheduled<Void>? = lastStart.map { time in
+        let withdrawal: Scheduled<Void>? = connectDeadline.map { time in
             task.eventLoop.scheduleTask(deadline: time) {
                 if !tracker.isSent.load(ordering: .acquiring) { task.fail(reason: HTTPClientError.connectTimeout) }
             }
@@ -35,11 +35,13 @@ extension HTTPClient {
                 task.cancel()
             }
         } catch {
-            var silence = TransportFailure(error)
+            var failure = TransportFailure(error)
             // A timeout or a cancellation can be reported before the delegate learns that the request was sent. Other
             // errors cannot.
-            if !silence.isLate, !silence.isCancelled { silence.isUnsent = !tracker.isSent.load(ordering: .acquiring) }
-            throw silence
+            if !failure.isTimedOut, !failure.isCancelled {
+                failure.isUnsent = !tracker.isSent.load(ordering: .acquiring)
+            }
+            throw failure
         }
     }
 
@@ -55,9 +57,9 @@ extension HTTPClient {
         do {
             return try await execute(request, deadline: deadline)
         } catch {
-            var silence = TransportFailure(error)
-            silence.isUnsent = pending.take() != nil
-            throw silence
+            var failure = TransportFailure(error)
+            failure.isUnsent = pending.take() != nil
+            throw failure
         }
     }
 }

@@ -13,7 +13,7 @@ package final class Transport: Sendable {
     package static let maximumResponseLength = 100 << 20
     /// The maximum time that a request waits for a connection. A running server accepts connections immediately, even
     /// if it is far away, so after this time another server is the better choice.
-    private static let connecting: Duration = .seconds(2)
+    private static let maximumConnectWait: Duration = .seconds(2)
 
     package let access: Access
     private let pools: ConnectionPools
@@ -21,7 +21,7 @@ package final class Transport: Sendable {
     /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
     package init(_ access: Access, traces: Bool = true) {
         self.access = access
-        pools = ConnectionPools(encryption: access.encryption, traces: traces)
+        pools = ConnectionPools(tlsSettings: access.tlsSettings, traces: traces)
     }
 
     package enum Method: String, Sendable {
@@ -42,7 +42,7 @@ package final class Transport: Sendable {
         body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
         let deadline: NIODeadline = .now() + TimeAmount(limit)
-        return try await verifying { tls throws(TransportFailure) in
+        return try await retryingAfterCAChange { tls throws(TransportFailure) in
             let request: HTTPClient.Request
             do {
                 request = try HTTPClient.Request(
@@ -52,16 +52,17 @@ package final class Transport: Sendable {
                 throw TransportFailure(error)
             }
             // Stop waiting for a connection before the deadline, so that a write is known to be unsent.
-            let lastStart: NIODeadline = min(.now() + TimeAmount(Self.connecting), deadline - TimeAmount(limit / 4))
+            let connectDeadline: NIODeadline = min(
+                .now() + TimeAmount(Self.maximumConnectWait), deadline - TimeAmount(limit / 4))
             return try await pools.client(for: address)
-                .sendOnce(request, startingBy: lastStart, until: deadline, onLines: onLines)
+                .sendOnce(request, startingBy: connectDeadline, until: deadline, onLines: onLines)
         }
     }
 
     /// Runs `request`, and retries it once if its TLS handshake failed and the CA file has since changed. The retry is
     /// safe because such a request was never sent.
     /// - Parameter request: receives the TLS settings, or `nil` to use those of the pools.
-    private func verifying<Value>(
+    private func retryingAfterCAChange<Value>(
         _ request: (TLSConfiguration?) async throws(TransportFailure) -> Value
     ) async throws(TransportFailure) -> Value {
         guard let file = access.authority else { return try await request(nil) }
@@ -70,7 +71,7 @@ package final class Transport: Sendable {
             return try await request(trust.generation == 0 ? nil : trust.configuration)
         } catch {
             guard error.isUntrusted, error.isUnsent else { throw error }
-            let latest: AuthorityFile.Trust = file.trust(isUrgent: true)
+            let latest: AuthorityFile.Trust = file.trust(forceCheck: true)
             guard latest.generation != trust.generation else { throw error }
             return try await request(latest.configuration)
         }
@@ -99,13 +100,13 @@ package final class Transport: Sendable {
         request.headers = fields(headers)
         let client: HTTPClient = pools.client(for: address, heartbeatSeconds: heartbeatSeconds ?? 1)
         let deadline: NIODeadline = .now() + TimeAmount(limit)
-        return try await verifying { tls throws(TransportFailure) in
+        return try await retryingAfterCAChange { tls throws(TransportFailure) in
             request.tlsConfiguration = tls
             do {
                 let response = try await client.execute(request, deadline: deadline)
                 let type = response.headers.first(name: "content-type") ?? ""
                 guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
-                    return .response(try await Transport.whole(response))
+                    return .response(try await Transport.collectResponse(response))
                 }
                 return .events(EventStream(response.body))
             } catch {
@@ -125,7 +126,7 @@ package final class Transport: Sendable {
         return fields
     }
 
-    private static func whole(_ response: HTTPClientResponse) async throws -> ServerResponse {
+    private static func collectResponse(_ response: HTTPClientResponse) async throws -> ServerResponse {
         let body = try await response.body.collect(upTo: Transport.maximumResponseLength)
         return ServerResponse(
             status: Int(response.status.code), body: Array(body.readableBytesView), headers: response.headers)

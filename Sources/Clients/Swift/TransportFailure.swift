@@ -16,7 +16,7 @@ package struct TransportFailure: Error, Hashable {
     /// Whether the server's certificate is missing or not trusted.
     package var isUntrusted = false
     /// Whether the request timed out waiting for the response.
-    package var isLate = false
+    package var isTimedOut = false
     package var isCancelled = false
     /// Whether the server closed the connection without a response, as some servers do when they expect TLS.
     package var isClosedByServer = false
@@ -25,13 +25,14 @@ package struct TransportFailure: Error, Hashable {
     package init(_ error: any Error) {
         switch error {
         case let error as HTTPClientError:
-            let isWrong = TransportFailure.wrongAddress.contains(error)
+            let isInvalidAddress = TransportFailure.invalidAddressErrors.contains(error)
             reason = TransportFailure.reason(of: error)
             isUnsent =
-                isWrong || [.connectTimeout, .getConnectionFromPoolTimeout, .tlsHandshakeTimeout].contains(error)
-            isLate = error == .deadlineExceeded || error == .readTimeout
+                isInvalidAddress
+                || [.connectTimeout, .getConnectionFromPoolTimeout, .tlsHandshakeTimeout].contains(error)
+            isTimedOut = error == .deadlineExceeded || error == .readTimeout
             isCancelled = error == .cancelled
-            isTransient = !isWrong && !isCancelled
+            isTransient = !isInvalidAddress && !isCancelled
             isClosedByServer = error == .remoteConnectionClosed
         case let error as IOError:
             reason = TransportFailure.reason(of: error)
@@ -94,5 +95,5 @@ package struct TransportFailure: Error, Hashable {
     }
 
     /// These errors are permanent, because a retry would use the same address.
-    private static let wrongAddress: [HTTPClientError] = [.invalidURL, .emptyHost, .emptyScheme]
+    private static let invalidAddressErrors: [HTTPClientError] = [.invalidURL, .emptyHost, .emptyScheme]
 }

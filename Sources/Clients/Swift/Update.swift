@@ -22,14 +22,14 @@ extension StoreClient {
         _ key: String, as type: Value.Type = Value.self, ttl: Duration? = nil, _ change: (Value?) throws -> Value?
     ) async throws -> Value? {
         let deadline = ContinuousClock.now + timeout
-        let turn = await turns.begin(key, until: deadline)
-        defer { turns.end(turn, of: key) }
+        let turn = await updateSerializer.begin(key, until: deadline)
+        defer { updateSerializer.end(turn, of: key) }
         guard !Task.isCancelled else { throw StoreError.cancellation(isWrite: true, isSent: false) }
         guard ContinuousClock.now < deadline else {
             throw StoreError(
                 .notApplied, "cannot update \"\(key)\": timed out behind this client's earlier updates of it")
         }
-        var pause = Duration.milliseconds(2)
+        var backoff = Duration.milliseconds(2)
         repeat {
             let entry = try await get(key)
             let value = try change(try entry?.decoded(as: type))
@@ -40,10 +40,10 @@ extension StoreClient {
                 guard error.kind == .conflict else { throw error }
             }
             // A random delay keeps clients that collided from colliding again.
-            guard await Attempts.wait(pause * Double.random(in: 0...1)) else {
+            guard await Attempts.wait(backoff * Double.random(in: 0...1)) else {
                 throw StoreError.cancellation(isWrite: true, isSent: false)
             }
-            pause = min(pause * 2, .milliseconds(250))
+            backoff = min(backoff * 2, .milliseconds(250))
         } while ContinuousClock.now < deadline
         throw StoreError(
             .conflict,

@@ -108,14 +108,14 @@ enum ValueCoding {
     }
 
     private static func reason(of error: any Error) -> String {
-        func place(_ path: [any CodingKey]) -> String {
+        func location(_ path: [any CodingKey]) -> String {
             path.isEmpty ? "it" : "the field " + path.map(\.stringValue).joined(separator: ".")
         }
         return switch error as? DecodingError {
-        case .keyNotFound(let name, let context): "\(place(context.codingPath + [name])) is missing"
-        case .valueNotFound(_, let context): "\(place(context.codingPath)) is null"
-        case .typeMismatch(let type, let context): "\(place(context.codingPath)) is not of the type \(type)"
-        case .dataCorrupted(let context): "\(place(context.codingPath)) is not valid JSON for its type"
+        case .keyNotFound(let name, let context): "\(location(context.codingPath + [name])) is missing"
+        case .valueNotFound(_, let context): "\(location(context.codingPath)) is null"
+        case .typeMismatch(let type, let context): "\(location(context.codingPath)) is not of the type \(type)"
+        case .dataCorrupted(let context): "\(location(context.codingPath)) is not valid JSON for its type"
         default: "\(error)"
         }
     }

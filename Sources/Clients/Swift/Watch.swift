@@ -96,7 +96,7 @@ public final class Watch: AsyncSequence, Sendable {
     public typealias Element = WatchEvent
     public typealias Failure = StoreError
 
-    private struct Place {
+    private struct Positions {
         var position: String?
         /// The position after the event that the reader has received, but may not have processed.
         var next: String?
@@ -104,19 +104,19 @@ public final class Watch: AsyncSequence, Sendable {
 
     private let connection: any StoreConnection
     private let target: WatchTarget
-    private let place: Mutex<Place>
+    private let positions: Mutex<Positions>
 
     init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
         self.connection = connection
         self.target = target
-        place = Mutex(Place(position: position, next: position))
+        positions = Mutex(Positions(position: position, next: position))
     }
 
     /// The position at which another watch can resume, with `StoreClient.watch(after:)`.
     ///
     /// All events before the current event count as processed. The current event counts as processed when the next
     /// event is requested. `nil` until an event has arrived.
-    public var position: String? { place.locked { $0.position } }
+    public var position: String? { positions.locked { $0.position } }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(watch: self) }
 
@@ -129,7 +129,7 @@ public final class Watch: AsyncSequence, Sendable {
 
         /// - Returns: `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
-            watch.place.locked { $0.position = $0.next }
+            watch.positions.locked { $0.position = $0.next }
             return try await next(converting: watch.take)
         }
 
@@ -145,16 +145,16 @@ public final class Watch: AsyncSequence, Sendable {
             while !Task.isCancelled {
                 do throws(StoreError) {
                     while let event = try await read(attempts) {
-                        attempts.succeeded()
-                        if let news = try convert(event) { return news }
+                        attempts.restartTimeout()
+                        if let converted = try convert(event) { return converted }
                     }
                     events = nil  // The server is shutting down.
-                    _ = await attempts.pauseIgnoringDeadline()
+                    _ = await attempts.backoffIgnoringDeadline()
                 } catch {
                     events = nil
                     if Task.isCancelled { return nil }
                     guard error.isRetryable else { throw error }
-                    let shouldRetry = hasBegun ? await attempts.pauseIgnoringDeadline() : await attempts.pause()
+                    let shouldRetry = hasBegun ? await attempts.backoffIgnoringDeadline() : await attempts.backoff()
                     guard shouldRetry || Task.isCancelled else { throw error }
                 }
             }
@@ -184,7 +184,7 @@ public final class Watch: AsyncSequence, Sendable {
         } catch {
             guard error.code == "bad_event_id", after != nil else { throw error }
             // The store no longer knows this position. Without a position, the first event is a reset.
-            place.locked { $0 = Place() }
+            positions.locked { $0 = Positions() }
             throw StoreError(.unavailable, "the watch is restarting")
         }
     }
@@ -193,7 +193,7 @@ public final class Watch: AsyncSequence, Sendable {
     private func take(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
         switch item {
         case .reset(let position):
-            place.locked { $0.next = position ?? $0.position }
+            positions.locked { $0.next = position ?? $0.position }
             return .reset
         case .change(_, let decode):
             guard let change = decode() else {
@@ -201,7 +201,7 @@ public final class Watch: AsyncSequence, Sendable {
             }
             return .change(change)
         case .heartbeat(let position, _):
-            if let position { place.locked { $0 = Place(position: position, next: position) } }
+            if let position { positions.locked { $0 = Positions(position: position, next: position) } }
             return nil
         }
     }

@@ -25,12 +25,12 @@ extension ClusterConfiguration {
         return .members(
             [
                 ("name", .string(name)),
-                ("partitions", .whole(partitions)),
+                ("partitions", .int(partitions)),
                 (
                     "replication",
                     .members([
-                        ("replicas", .whole(policy.replicas)), ("write_quorum", .whole(policy.write)),
-                        ("read_quorum", .whole(policy.read)),
+                        ("replicas", .int(policy.replicas)), ("write_quorum", .int(policy.write)),
+                        ("read_quorum", .int(policy.read)),
                     ])
                 ),
                 ("heartbeat_ms", .milliseconds(heartbeat)),
@@ -76,7 +76,7 @@ extension NodeConfiguration {
         }
         if !redis.isEmpty { members.append(("redis", .list(redis.map(\.value)))) }
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
-        if let httpThreads { members.append(("http_threads", .whole(httpThreads))) }
+        if let httpThreads { members.append(("http_threads", .int(httpThreads))) }
         members += [
             ("weight", .integer(Int64(weight))), ("backend", backend.value(backends)), ("limits", limits.value),
             ("log", log.value),
@@ -126,21 +126,21 @@ extension BackendConfiguration {
 extension LimitsConfiguration {
     fileprivate var value: JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
-            ("max_value_bytes", .whole(maxValueBytes)),
-            ("max_redis_value_bytes", .whole(maxRedisValueBytes)),
-            ("max_body_bytes", .whole(maxBodyBytes)),
-            ("overlay_bytes", .whole(overlayBytes)),
-            ("journal_segment_bytes", .whole(journalSegmentBytes)),
-            ("max_inflight", .whole(maxInflight)),
-            ("scrub_bytes_per_second", .whole(scrubBytesPerSecond)),
+            ("max_value_bytes", .int(maxValueBytes)),
+            ("max_redis_value_bytes", .int(maxRedisValueBytes)),
+            ("max_body_bytes", .int(maxBodyBytes)),
+            ("overlay_bytes", .int(overlayBytes)),
+            ("journal_segment_bytes", .int(journalSegmentBytes)),
+            ("max_inflight", .int(maxInflight)),
+            ("scrub_bytes_per_second", .int(scrubBytesPerSecond)),
             ("scrub_interval_ms", .milliseconds(scrubInterval)),
-            ("disk_reserve_bytes", .whole(diskReserveBytes)),
+            ("disk_reserve_bytes", .int(diskReserveBytes)),
             ("keep_alive_ms", .milliseconds(keepAlive)),
             ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
         // Omit the default, because releases before 0.5.0 reject it as too large.
-        if maxStreams != Self.standardStreams { members.append(("max_streams", .whole(maxStreams))) }
-        if let memoryBytes { members.append(("memory_bytes", .whole(memoryBytes))) }
+        if maxStreams != Self.defaultMaxStreams { members.append(("max_streams", .int(maxStreams))) }
+        if let memoryBytes { members.append(("memory_bytes", .int(memoryBytes))) }
         return .members(members)
     }
 }
@@ -161,7 +161,7 @@ extension JSONNode.Value {
         .array(values.map { JSONNode(value: $0, origin: .printed) })
     }
 
-    fileprivate static func whole(_ value: Int) -> JSONNode.Value { .integer(Int64(value)) }
+    fileprivate static func int(_ value: Int) -> JSONNode.Value { .integer(Int64(value)) }
 
     fileprivate static func milliseconds(_ duration: Duration) -> JSONNode.Value {
         .integer(duration.components.seconds * 1000 + duration.components.attoseconds / 1_000_000_000_000_000)

@@ -179,7 +179,7 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The maximum number of concurrent watches; more are rejected with status 503. Defaults to 32,768. A limit above
     /// 4,096 is lowered to fit the machine.
     public let maxStreams: Int
-    static let standardStreams: Int = 32_768
+    static let defaultMaxStreams: Int = 32_768
     /// The idle timeout of connections, which must exceed the idle timeouts of proxies and clients. Defaults to 120 s.
     public let keepAlive: Duration
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. If `nil`, which is the

@@ -140,9 +140,9 @@ struct ClusterDraft {
         // `ReplicationPolicy` validates the numbers, with messages that mention all three.
         let anyNumber = Int.min...Int.max
         let standard = ReplicationPolicy.standard.replicas
-        let usual = cluster.node("replication") == nil ? standard : min(standard, nodeCount ?? .max)
-        let replicas = fields.integer("replicas", in: anyNumber, default: usual, &problems)
-        let majority = (replicas?.value ?? usual) / 2 + 1
+        let defaultReplicas = cluster.node("replication") == nil ? standard : min(standard, nodeCount ?? .max)
+        let replicas = fields.integer("replicas", in: anyNumber, default: defaultReplicas, &problems)
+        let majority = (replicas?.value ?? defaultReplicas) / 2 + 1
         let write = fields.integer("write_quorum", in: anyNumber, default: majority, &problems)
         let read = fields.integer("read_quorum", in: anyNumber, default: majority, &problems)
         guard let replicas, let write, let read else { return }

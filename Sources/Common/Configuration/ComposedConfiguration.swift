@@ -16,14 +16,14 @@ package struct ComposedConfiguration {
     /// Sets a cluster setting.
     /// - Parameter path: the field names below `cluster`.
     package mutating func setCluster(_ path: [String], to value: OptionValue, source: String) {
-        root.force(["cluster"] + path, to: JSONNode(value, source: source))
+        root.setReplacingNonObjects(["cluster"] + path, to: JSONNode(value, source: source))
     }
 
     /// Sets a node setting. Nodes are numbered from 0, without gaps.
     /// - Parameter path: the field names below the node. `redis` refers to the node's only Redis listener.
     package mutating func setNode(_ index: Int, _ path: [String], to value: OptionValue, source: String) {
         if index == nodes.count { nodes.append(JSONNode(value: .object([]), origin: .override(source))) }
-        nodes[index].force(path, to: JSONNode(value, source: source))
+        nodes[index].setReplacingNonObjects(path, to: JSONNode(value, source: source))
     }
 
     /// Converts strings to numbers and Booleans where a setting requires that type, because environment variables hold
@@ -57,7 +57,7 @@ package struct ComposedConfiguration {
 
 extension JSONNode {
     /// Like `set`, but replaces any non-object along the path with an object, which validation then reports.
-    fileprivate mutating func force(_ path: [String], to node: JSONNode) {
+    fileprivate mutating func setReplacingNonObjects(_ path: [String], to node: JSONNode) {
         var current = self
         for (depth, name) in path.dropLast().enumerated() {
             guard let next = current.member(name) else { break }

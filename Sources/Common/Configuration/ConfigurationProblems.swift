@@ -61,8 +61,8 @@ struct ProblemLog {
         problems.append(ConfigurationProblem(path: path, message: message, origin: origin))
     }
 
-    mutating func report(_ place: Located<some Any>, _ message: String) {
-        report(place.path, message, at: place.origin)
+    mutating func report(_ located: Located<some Any>, _ message: String) {
+        report(located.path, message, at: located.origin)
     }
 
     mutating func add(_ others: [ConfigurationProblem]) {

@@ -60,7 +60,7 @@ struct Fields {
     func node(_ name: String) -> JSONNode? { members[name] }
 
     /// Wraps the default `value` of an absent field, with that field's path.
-    func filled<Value>(_ name: String, _ value: Value) -> Located<Value> {
+    func defaulted<Value>(_ name: String, _ value: Value) -> Located<Value> {
         Located(value: value, path: path(of: name), origin: origin)
     }
 
@@ -98,7 +98,7 @@ struct Fields {
     func integer(
         _ name: String, in range: ClosedRange<Int>, default fallback: Int, _ log: inout ProblemLog
     ) -> Located<Int>? {
-        guard let node = members[name] else { return filled(name, fallback) }
+        guard let node = members[name] else { return defaulted(name, fallback) }
         guard let (number, shown) = number(node, named: name, &log) else { return nil }
         guard let value = Int(exactly: number), range.contains(value) else {
             log.report(
@@ -128,7 +128,7 @@ struct Fields {
 
     /// Reads a Boolean, or `fallback` if absent.
     func boolean(_ name: String, default fallback: Bool, _ log: inout ProblemLog) -> Located<Bool>? {
-        guard let node = members[name] else { return filled(name, fallback) }
+        guard let node = members[name] else { return defaulted(name, fallback) }
         guard case .boolean(let value) = node.value else {
             if case .string(let text) = node.value { log.quotedValues[node.origin] = JSONNode.Value(flag: text) }
             log.report(path(of: name), "expected true or false, found \(node.kind)", at: node.origin)
@@ -141,7 +141,7 @@ struct Fields {
     func word<Word: RawRepresentable & CaseIterable>(
         _ name: String, default fallback: Word, _ log: inout ProblemLog
     ) -> Located<Word>? where Word.RawValue == String {
-        guard members[name] != nil else { return filled(name, fallback) }
+        guard members[name] != nil else { return defaulted(name, fallback) }
         guard let text = string(name, &log) else { return nil }
         guard let word = Word(rawValue: text.value) else {
             let words = Word.allCases.map(\.rawValue)

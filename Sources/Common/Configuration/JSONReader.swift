@@ -23,7 +23,7 @@ struct JSONReader {
         try Array(text.utf8).withUnsafeBufferPointer { (bytes) throws(JSONParseError) -> JSONNode in
             var reader = JSONReader(UnsafeRawBufferPointer(bytes))
             guard bytes.count <= maximumLength else {
-                throw reader.fault("the input is larger than \(maximumLength >> 20) MiB", at: 0)
+                throw reader.parseError("the input is larger than \(maximumLength >> 20) MiB", at: 0)
             }
             let node = try reader.readValue(depth: 0)
             guard reader.json.peek() == nil else { throw reader.expected("the end of the input") }
@@ -41,7 +41,7 @@ struct JSONReader {
     private mutating func readValue(depth: Int) throws(JSONParseError) -> JSONNode {
         let next = json.peek()
         guard depth < JSONReader.maximumDepth else {
-            throw fault("objects and arrays are nested more than \(JSONReader.maximumDepth) levels deep")
+            throw parseError("objects and arrays are nested more than \(JSONReader.maximumDepth) levels deep")
         }
         guard let next else { throw expected("a value") }
         let start = origin(at: json.offset)
@@ -59,27 +59,27 @@ struct JSONReader {
 
     private mutating func readMembers(depth: Int) throws(JSONParseError) -> [JSONNode.Member] {
         var members: [JSONNode.Member] = []
-        if take("{"), take("}") { return members }
+        if acceptCharacter("{"), acceptCharacter("}") { return members }
         repeat {
-            guard json.peek() != UInt8(ascii: "}") else { throw fault("trailing comma before '}'") }
+            guard json.peek() != UInt8(ascii: "}") else { throw parseError("trailing comma before '}'") }
             guard json.peek() == UInt8(ascii: "\"") else { throw expected("a key in double quotes") }
             let start = origin(at: json.offset)
             let name = try readString()
-            guard take(":") else { throw expected("':' after the key \(quoted(name))") }
+            guard acceptCharacter(":") else { throw expected("':' after the key \(quoted(name))") }
             members.append(JSONNode.Member(name: name, origin: start, node: try readValue(depth: depth + 1)))
-        } while take(",")
-        guard take("}") else { throw expected("',' or '}'") }
+        } while acceptCharacter(",")
+        guard acceptCharacter("}") else { throw expected("',' or '}'") }
         return members
     }
 
     private mutating func readElements(depth: Int) throws(JSONParseError) -> [JSONNode] {
         var elements: [JSONNode] = []
-        if take("["), take("]") { return elements }
+        if acceptCharacter("["), acceptCharacter("]") { return elements }
         repeat {
-            guard json.peek() != UInt8(ascii: "]") else { throw fault("trailing comma before ']'") }
+            guard json.peek() != UInt8(ascii: "]") else { throw parseError("trailing comma before ']'") }
             elements.append(try readValue(depth: depth + 1))
-        } while take(",")
-        guard take("]") else { throw expected("',' or ']'") }
+        } while acceptCharacter(",")
+        guard acceptCharacter("]") else { throw expected("',' or ']'") }
         return elements
     }
 
@@ -88,26 +88,28 @@ struct JSONReader {
         let word = String(decoding: letters, as: UTF8.self)
         if word == "null", json.acceptNull() { return .null }
         if word == "true" || word == "false", let value = try? json.boolean() { return .boolean(value) }
-        throw fault("expected a value, found \(quoted(word)); strings need double quotes")
+        throw parseError("expected a value, found \(quoted(word)); strings need double quotes")
     }
 
     private mutating func readNumber() throws(JSONParseError) -> JSONNode.Value {
         let start = json.offset
         let text: String
-        do { text = try json.numberText() } catch { throw fault(error, inTokenAt: start) }
+        do { text = try json.numberText() } catch { throw parseError(error, inTokenAt: start) }
         if let integer = Int64(text) { return .integer(integer) }
         guard let number = Double(text), number.isFinite else {
-            throw fault("the number \(quoted(text)) is too large", at: start)
+            throw parseError("the number \(quoted(text)) is too large", at: start)
         }
         return .number(number)
     }
 
     private mutating func readString() throws(JSONParseError) -> String {
         let start = json.offset
-        do { return String(decoding: try json.string(), as: UTF8.self) } catch { throw fault(error, inTokenAt: start) }
+        do { return String(decoding: try json.string(), as: UTF8.self) } catch {
+            throw parseError(error, inTokenAt: start)
+        }
     }
 
-    private mutating func take(_ character: Unicode.Scalar) -> Bool { json.accept(UInt8(ascii: character)) }
+    private mutating func acceptCharacter(_ character: Unicode.Scalar) -> Bool { json.accept(UInt8(ascii: character)) }
 
     // MARK: Positions and messages
 
@@ -125,33 +127,33 @@ struct JSONReader {
         return .text(line: position.line, column: position.column)
     }
 
-    private mutating func fault(_ message: String, at offset: Int? = nil) -> JSONParseError {
+    private mutating func parseError(_ message: String, at offset: Int? = nil) -> JSONParseError {
         JSONParseError(origin: origin(at: offset ?? json.offset), message: message)
     }
 
     private mutating func expected(_ what: String, at offset: Int? = nil) -> JSONParseError {
-        fault("expected \(what), found \(found(at: offset ?? json.offset))", at: offset)
+        parseError("expected \(what), found \(found(at: offset ?? json.offset))", at: offset)
     }
 
     /// Rephrases the scanner's error for a person who edits the file, and points to the character to change.
-    private mutating func fault(_ error: JSONError, inTokenAt start: Int) -> JSONParseError {
+    private mutating func parseError(_ error: JSONError, inTokenAt start: Int) -> JSONParseError {
         let offset = error.offset
         switch error.syntax {
-        case .unterminatedString: return fault("the string that starts here has no closing '\"'", at: start)
+        case .unterminatedString: return parseError("the string that starts here has no closing '\"'", at: start)
         case .unterminatedEscape: return expected("an escape after '\\'", at: offset)
         case .controlCharacter where bytes[offset] == UInt8(ascii: "\n"):
-            return fault("a string must end on the line where it starts", at: offset)
-        case .controlCharacter: return fault("unescaped control character in a string", at: offset)
+            return parseError("a string must end on the line where it starts", at: offset)
+        case .controlCharacter: return parseError("unescaped control character in a string", at: offset)
         case .unknownEscape:
-            return fault("invalid escape sequence: '\\' followed by \(found(at: offset + 1))", at: offset + 1)
-        case .unpairedSurrogate: return fault("unpaired surrogate in a Unicode escape", at: offset)
+            return parseError("invalid escape sequence: '\\' followed by \(found(at: offset + 1))", at: offset + 1)
+        case .unpairedSurrogate: return parseError("unpaired surrogate in a Unicode escape", at: offset)
         case .missingHexDigit:
             let digits = bytes[offset...].prefix { hexadecimalValue($0) != nil }
             return expected("four hexadecimal digits", at: digits.endIndex)
         // The scanner has stopped after the zero.
-        case .leadingZero: return fault("a number must not have a leading zero")
+        case .leadingZero: return parseError("a number must not have a leading zero")
         case .missingDigit: return expected("a digit", at: offset)
-        case nil: return fault(error.message, at: offset)
+        case nil: return parseError(error.message, at: offset)
         }
     }
 

@@ -38,7 +38,7 @@ package struct JoinConfiguration {
         }
         template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
         if let timeout = limits.map(\.redisScriptTimeout).max(),
-            timeout != .milliseconds(RedisDraft.scriptMilliseconds)
+            timeout != .milliseconds(RedisDraft.defaultScriptTimeoutMilliseconds)
         {
             template.set(node: "limits", "redis_script_timeout_ms", to: Int((timeout / .milliseconds(1)).rounded()))
         }

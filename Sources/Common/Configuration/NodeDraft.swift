@@ -46,7 +46,7 @@ struct NodeDraft {
     }
 
     private static func zone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
-        guard fields.node("zone") != nil else { return fields.filled("zone", "") }
+        guard fields.node("zone") != nil else { return fields.defaulted("zone", "") }
         let expected = "1 to 63 characters of a-z A-Z 0-9 - _ ., or up to four such names separated by /"
         return fields.parsed("zone", expected: expected, &problems) { text in
             let levels = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
@@ -77,29 +77,30 @@ extension NodeDraft {
     ) -> LimitsConfiguration? {
         guard let fields = fields.object("limits", known: limitKeys, &problems) else { return nil }
         let value = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
-        let longest = value?.value ?? mebibyte
+        let valueLimit = value?.value ?? mebibyte
         let body = fields.integer(
-            "max_body_bytes", in: 4096...256 * mebibyte, default: 2 * longest + mebibyte, &problems)
+            "max_body_bytes", in: 4096...256 * mebibyte, default: 2 * valueLimit + mebibyte, &problems)
         let overlay = fields.integer(
-            "overlay_bytes", in: mebibyte...65536 * mebibyte, default: max(64 * mebibyte, 4 * longest), &problems)
+            "overlay_bytes", in: mebibyte...65536 * mebibyte, default: max(64 * mebibyte, 4 * valueLimit), &problems)
         let segment = fields.integer(
-            "journal_segment_bytes", in: mebibyte...1024 * mebibyte, default: max(16 * mebibyte, 2 * longest), &problems
+            "journal_segment_bytes", in: mebibyte...1024 * mebibyte, default: max(16 * mebibyte, 2 * valueLimit),
+            &problems
         )
         let inflight = fields.integer("max_inflight", in: 1...65536, default: 4096, &problems)
         let scrub = fields.integer(
             "scrub_bytes_per_second", in: 0...1024 * mebibyte, default: 4 * mebibyte, &problems)
         let scrubInterval = fields.integer("scrub_interval_ms", in: 100...604_800_000, default: 30_000, &problems)
         let reserve = fields.integer(
-            "disk_reserve_bytes", in: 0...1 << 50, default: DiskReserve.standardBytes, &problems)
+            "disk_reserve_bytes", in: 0...1 << 50, default: DiskReserve.defaultBytes, &problems)
         let streams = fields.integer(
-            "max_streams", in: 1...1_048_576, default: LimitsConfiguration.standardStreams, &problems)
+            "max_streams", in: 1...1_048_576, default: LimitsConfiguration.defaultMaxStreams, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         let script = fields.integer(
-            "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.scriptMilliseconds, &problems)
+            "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.defaultScriptTimeoutMilliseconds, &problems)
         // By default, a configured `max_value_bytes` also applies to Redis, and the Redis limit shrinks to fit a small
         // write buffer.
-        let inherited: Int = fields.node("max_value_bytes") == nil ? .max : longest
+        let inherited: Int = fields.node("max_value_bytes") == nil ? .max : valueLimit
         let redisValue = fields.integer(
             "max_redis_value_bytes", in: 1...ValueLimits.standard.redis,
             default: min(ValueLimits.standard.redis, inherited, (overlay?.value ?? .max) / 2), &problems)
@@ -111,16 +112,18 @@ extension NodeDraft {
 
         let isBigEnough = [
             // Base64 encodes three bytes as four, and the surrounding JSON needs additional space.
-            atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
-            atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems)
+            atLeast(
+                valueLimit + valueLimit / 3 + 1024, body, "a value of max_value_bytes \(valueLimit) in base64",
+                &problems),
+            atLeast(2 * valueLimit, overlay, "two values of max_value_bytes \(valueLimit)", &problems)
                 && atLeast(
                     2 * redisValue.value, overlay, "two values of max_redis_value_bytes \(redisValue.value)", &problems),
-            atLeast(longest + 65536, segment, "one value of max_value_bytes \(longest) and its frame", &problems),
+            atLeast(valueLimit + 65536, segment, "one value of max_value_bytes \(valueLimit) and its frame", &problems),
             redis.isEmpty
                 || [value, redisValue].allSatisfy {
                     atLeast(RedisDraft.minimumValueBytes, $0, "a Redis listener", &problems)
                 },
-            memory.value == 0 || atLeast(demand.minimumBytes, memory, content(of: demand), &problems),
+            memory.value == 0 || atLeast(demand.minimumBytes, memory, purpose(of: demand), &problems),
         ]
         guard isBigEnough.allSatisfy({ $0 }) else { return nil }
         return LimitsConfiguration(
@@ -132,7 +135,7 @@ extension NodeDraft {
             redisScriptTimeout: .milliseconds(script.value))
     }
 
-    private static func content(of demand: MemoryPlan.Demand) -> String {
+    private static func purpose(of demand: MemoryPlan.Demand) -> String {
         let redis = demand.redisDatabases > 0 ? ", \(demand.redisWorkBytes) for Redis commands" : ""
         let buffers = demand.minimumBytes - demand.writeBufferBytes - demand.redisWorkBytes
         return "this node, which needs \(demand.writeBufferBytes) bytes for twice overlay_bytes\(redis) and \(buffers) "
@@ -140,10 +143,10 @@ extension NodeDraft {
     }
 
     private static func atLeast(
-        _ least: Int, _ field: Located<Int>, _ content: String, _ problems: inout ProblemLog
+        _ least: Int, _ field: Located<Int>, _ purpose: String, _ problems: inout ProblemLog
     ) -> Bool {
         guard field.value < least else { return true }
-        problems.report(field, "\(field.value) is too small for \(content); use at least \(least)")
+        problems.report(field, "\(field.value) is too small for \(purpose); use at least \(least)")
         return false
     }
 }

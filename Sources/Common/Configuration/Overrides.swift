@@ -97,7 +97,7 @@ extension Overrides {
         for setting in Setting.allCases {
             guard let value = values[setting] else { continue }
             let node = JSONNode(value: setting.value(of: value.text), origin: value.origin)
-            switch setting.place {
+            switch setting.target {
             case .root(let path):
                 root.set(path[...], to: node)
             case .node(let path):
@@ -128,7 +128,7 @@ extension Overrides {
         }
         if nodes.count == 1 { return 0 }
         for setting in Setting.allCases {
-            guard setting.place.isInOneNode, let origin = values[setting]?.origin else { continue }
+            guard setting.target.isInOneNode, let origin = values[setting]?.origin else { continue }
             problems.report("", "applies to a single node; select the node with --name or KV_NODE_NAME", at: origin)
         }
         return nil
@@ -163,7 +163,7 @@ extension JSONNode {
 }
 
 extension Overrides.Setting {
-    fileprivate enum Place {
+    fileprivate enum Target {
         case root([String])
         /// In the node that `Overrides.node` names.
         case node([String])
@@ -180,7 +180,7 @@ extension Overrides.Setting {
         }
     }
 
-    fileprivate var place: Place {
+    fileprivate var target: Target {
         switch self {
         case .controllerListen: .root(["controller", "listen"])
         case .controllerAdvertise: .root(["controller", "advertise"])

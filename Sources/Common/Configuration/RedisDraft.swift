@@ -10,7 +10,7 @@ struct RedisDraft {
     /// The lowest value limit that a Redis listener supports. The pages of collections are stored as values, so they
     /// must fit `max_value_bytes`.
     static let minimumValueBytes = 65_536
-    static let scriptMilliseconds: Int = 5_000
+    static let defaultScriptTimeoutMilliseconds: Int = 5_000
 
     /// Reads the node's `redis` array, and reports invalid entries.
     static func all(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
@@ -47,7 +47,7 @@ struct RedisDraft {
     }
 
     private static func database(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
-        guard fields.node("database") != nil else { return fields.filled("database", "redis") }
+        guard fields.node("database") != nil else { return fields.defaulted("database", "redis") }
         return fields.parsed("database", expected: "1 to 32 characters of a-z 0-9 _ -", &problems) { text in
             let isPlain = text.utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789_-".utf8.contains($0) }
             return isPlain && 1...32 ~= text.utf8.count ? text : nil

@@ -35,7 +35,7 @@ struct ServerDraft {
         _ name: String, for address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<String>? {
-        guard fields.node(name) != nil else { return address.map { fields.filled(name, "\(scheme)://\($0.value)") } }
+        guard fields.node(name) != nil else { return address.map { fields.defaulted(name, "\(scheme)://\($0.value)") } }
         return fields.parsed(name, expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) { publicURL($0) }
     }
 

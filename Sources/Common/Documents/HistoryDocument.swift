@@ -2,7 +2,7 @@
 package struct HistoryDocument: Codable, Hashable, Sendable {
     /// The time ranges, whose sample intervals are 5 s, 1 minute and 15 minutes respectively.
     package enum Range: String, CaseIterable, Sendable {
-        case quarter = "15m"
+        case quarterHour = "15m"
         case halfDay = "12h"
         case week = "7d"
     }

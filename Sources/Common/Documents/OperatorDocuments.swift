@@ -3,7 +3,7 @@
 /// `GET` and `PUT /policy`.
 package struct PolicyDocument: Codable, Hashable, Sendable {
     /// The body of `PUT /policy`. Absent quorums default to majorities.
-    package struct Wanted: Codable, Hashable, Sendable {
+    package struct UpdateBody: Codable, Hashable, Sendable {
         package var replicas: Int
         package var writeQuorum: Int?
         package var readQuorum: Int?
@@ -97,7 +97,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             package static let responded: State = "answered"
             /// The node's data directory was restored from an older copy. The node resyncs the partitions for which
             /// other replicas have all the data.
-            package static let putBack: State = "put_back"
+            package static let restoredFromCopy: State = "put_back"
             package static let silent: State = "silent"
             /// The node claims to have data, but is not known to be a member. The operator must include or exclude it.
             package static let unverified: State = "unverified"
@@ -141,7 +141,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     /// Partitions that have every acknowledged write, but too few intact replicas for a quorum. Absent if empty.
     package var withoutQuorum: [Int]?
     /// Nodes that must be stopped, because they could still serve these partitions or run a controller.
-    package var mustBeOff: [String]
+    package var nodesToStop: [String]
     /// An ID derived from the data losses and the nodes to stop, so that a request can be limited to this plan. Since
     /// 0.5.0.
     package var plan: String?
@@ -152,12 +152,12 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var assumption: String?
     package var advice: [AdviceDocument]?
 
-    /// `mustBeOff` as text. If a process is responding under one of these names, the text refers to the node's earlier
-    /// process, which uses the node's previous data directory.
+    /// `nodesToStop` as text. If a process is responding under one of these names, the text refers to the node's
+    /// earlier process, which uses the node's previous data directory.
     package var processesToStop: String {
-        mustBeOff.map { name in
+        nodesToStop.map { name in
             let isRunning: Bool = nodes.contains {
-                $0.name == name && ([.responded, .putBack].contains($0.state) || $0.empty == true)
+                $0.name == name && ([.responded, .restoredFromCopy].contains($0.state) || $0.empty == true)
             }
             return isRunning ? "the earlier process of \(name)" : name
         }.joined(separator: ", ")
@@ -165,7 +165,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
 
     package init(
         cluster: String, done: Bool, needed: Bool, level: Int, nodes: [Node], partitions: Int, incomplete: [Int],
-        mustBeOff: [String]
+        nodesToStop: [String]
     ) {
         self.cluster = cluster
         self.done = done
@@ -174,14 +174,14 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         self.nodes = nodes
         self.partitions = partitions
         self.incomplete = incomplete
-        self.mustBeOff = mustBeOff
+        self.nodesToStop = nodesToStop
     }
 
     private enum CodingKeys: String, CodingKey {
         case cluster, done, needed, level, nodes, partitions, incomplete, lost, plan, assumption, advice
         case leftBehind = "left_behind"
         case withoutQuorum = "without_quorum"
-        case mustBeOff = "must_be_off"
+        case nodesToStop = "must_be_off"
     }
 }
 

@@ -10,13 +10,13 @@ package struct StateChanges: Codable, Hashable, Sendable {
     /// All groups of moves in progress, not only those that changed.
     package var work: [PartitionsDocument.Work]?
 
-    /// Computes the differences between two states. `old` and `new` must both be results of `withoutTimes`. `whole` is
+    /// Computes the differences between two states. `old` and `new` must both be results of `withoutTimes`. `timed` is
     /// the same state as `new`, including its times.
-    package init(from old: StateDocument, to new: StateDocument, withTimes whole: StateDocument) {
-        if old.health != new.health { health = whole.health }
-        if old.work != new.work { work = whole.work }
+    package init(from old: StateDocument, to new: StateDocument, withTimes timed: StateDocument) {
+        if old.health != new.health { health = timed.health }
+        if old.work != new.work { work = timed.work }
         let before = Dictionary(old.nodes.map { ($0.name, $0) }) { first, _ in first }
-        let changed = zip(new.nodes, whole.nodes).filter { before[$0.0.name] != $0.0 }.map(\.1)
+        let changed = zip(new.nodes, timed.nodes).filter { before[$0.0.name] != $0.0 }.map(\.1)
         if !changed.isEmpty { nodes = changed }
         let gone = Set(before.keys).subtracting(new.nodes.map(\.name))
         if !gone.isEmpty { removed = gone.sorted() }
@@ -24,6 +24,6 @@ package struct StateChanges: Codable, Hashable, Sendable {
         let moved = new.partitions.indices.filter {
             $0 >= old.partitions.count || old.partitions[$0] != new.partitions[$0]
         }
-        if !moved.isEmpty { partitions = moved.map { whole.partitions[$0] } }
+        if !moved.isEmpty { partitions = moved.map { timed.partitions[$0] } }
     }
 }

@@ -141,7 +141,7 @@ package struct EightBytes {
 
     /// The bytes that are 127 or above.
     @inlinable @inline(__always)
-    package var deleteOrHigh: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
+    package var delOrNonASCII: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
 }
 
 /// The value of a hexadecimal digit; `nil` for anything else.

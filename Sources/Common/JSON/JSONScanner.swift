@@ -5,7 +5,7 @@ package struct JSONScanner {
     /// The maximum nesting depth of objects and arrays.
     package static let maximumDepth = 16
     /// The maximum number of fields in one object. No known document has that many.
-    package static let maximumMembers = 64
+    package static let maximumFields = 64
 
     private let bytes: UnsafeRawBufferPointer
     package private(set) var offset = 0
@@ -37,7 +37,7 @@ package struct JSONScanner {
                     guard first != name, !names[outer...].contains(name) else {
                         throw error("the field \"\(name)\" appears twice", at: start)
                     }
-                    guard names.count - outer + 1 < JSONScanner.maximumMembers else {
+                    guard names.count - outer + 1 < JSONScanner.maximumFields else {
                         throw error("the object has too many fields", at: start)
                     }
                     names.append(name)
@@ -93,7 +93,7 @@ package struct JSONScanner {
             let byte = bytes[offset]
             if byte == UInt8(ascii: "\"") {
                 let result = UnsafeRawBufferPointer(rebasing: bytes[start..<offset])
-                try checkText(result, isPlain: high == 0, at: start)
+                try checkText(result, isASCII: high == 0, at: start)
                 offset += 1
                 return result
             }
@@ -179,12 +179,12 @@ package struct JSONScanner {
         guard offset == bytes.count else { throw error("unexpected text after the JSON document") }
     }
 
-    /// An error at `place`, or at the current position. O(place).
-    package func error(_ message: String, at place: Int? = nil) -> JSONError {
-        let place = min(place ?? offset, bytes.count)
+    /// An error at `position`, or at the current position. O(place).
+    package func error(_ message: String, at position: Int? = nil) -> JSONError {
+        let position = min(position ?? offset, bytes.count)
         var line = 1
         var column = 1
-        for byte in bytes[..<place] {
+        for byte in bytes[..<position] {
             if byte == 0x0A {
                 line += 1
                 column = 1
@@ -192,11 +192,11 @@ package struct JSONScanner {
                 column += 1
             }
         }
-        return JSONError(message: message, offset: place, line: line, column: column)
+        return JSONError(message: message, offset: position, line: line, column: column)
     }
 
-    private func error(_ syntax: JSONError.Syntax, at place: Int? = nil) -> JSONError {
-        var result = error(syntax.message, at: place)
+    private func error(_ syntax: JSONError.Syntax, at position: Int? = nil) -> JSONError {
+        var result = error(syntax.message, at: position)
         result.syntax = syntax
         return result
     }
@@ -238,8 +238,8 @@ package struct JSONScanner {
         }
     }
 
-    private func checkText(_ text: some Sequence<UInt8>, isPlain: Bool, at start: Int) throws(JSONError) {
-        guard !isPlain, String(validating: text, as: UTF8.self) == nil else { return }
+    private func checkText(_ text: some Sequence<UInt8>, isASCII: Bool, at start: Int) throws(JSONError) {
+        guard !isASCII, String(validating: text, as: UTF8.self) == nil else { return }
         throw error("the string is not valid UTF-8", at: start)
     }
 }
@@ -302,7 +302,7 @@ extension JSONScanner {
             offset += 1
             switch byte {
             case UInt8(ascii: "\""):
-                try checkText(result, isPlain: high < 0x80, at: start)
+                try checkText(result, isASCII: high < 0x80, at: start)
                 return result
             case UInt8(ascii: "\\"):
                 try escape(into: &result)

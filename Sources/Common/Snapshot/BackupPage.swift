@@ -67,7 +67,7 @@ package struct BackupPage: Sendable {
     /// Parses and verifies the records.
     package func records() throws -> [SnapshotRecord] {
         let records = try SnapshotReader.records(Array(payload))
-        guard records.count == header.records else { throw SnapshotError(.cutOff, "a backup page is truncated") }
+        guard records.count == header.records else { throw SnapshotError(.truncated, "a backup page is truncated") }
         return records
     }
 }

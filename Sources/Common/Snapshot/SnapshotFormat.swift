@@ -139,7 +139,7 @@ public struct SnapshotError: Error, Hashable, Sendable, CustomStringConvertible 
         /// The file is not a snapshot, or has a newer format.
         case foreign
         /// The snapshot is truncated.
-        case cutOff
+        case truncated
         /// A checksum or a count doesn't match.
         case corrupt
     }

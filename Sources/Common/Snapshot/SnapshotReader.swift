@@ -6,7 +6,7 @@ internal import KVProtocols
 public struct SnapshotReader {
     public let head: SnapshotHead
     private let source: Source
-    private var number: UInt64 = 1
+    private var frameNumber: UInt64 = 1
     private var counts = SnapshotEnd()
     /// The summary at the snapshot's end; `nil` until it has been reached and verified.
     public private(set) var end: SnapshotEnd?
@@ -37,8 +37,8 @@ public struct SnapshotReader {
     /// - Throws: `SnapshotError` for corrupt data; the errors of `read`.
     public mutating func next() throws -> [SnapshotRecord]? {
         guard end == nil else { return nil }
-        let (kind, payload) = try source.frame(number)
-        number += 1
+        let (kind, payload) = try source.frame(frameNumber)
+        frameNumber += 1
         switch kind {
         case SnapshotFormat.Kind.records:
             let records = try SnapshotReader.records(payload)
@@ -106,7 +106,7 @@ private struct Source {
         while bytes.count < count {
             let more = try read(min(count - bytes.count, 1 << 20))
             guard !more.isEmpty else {
-                throw SnapshotError(.cutOff, "the snapshot is truncated; copy or save it again")
+                throw SnapshotError(.truncated, "the snapshot is truncated; copy or save it again")
             }
             bytes += more
         }
@@ -115,14 +115,14 @@ private struct Source {
 
     func isAtEnd() throws -> Bool { try read(1).isEmpty }
 
-    func frame(_ number: UInt64) throws -> (kind: UInt8, payload: [UInt8]) {
+    func frame(_ frameNumber: UInt64) throws -> (kind: UInt8, payload: [UInt8]) {
         let head = try exactly(5)
         let length = Source.integer(head[1...])
         guard length <= SnapshotFormat.maximumFrameLength else {
             throw SnapshotReader.corruption("a frame has an invalid length of \(length) bytes")
         }
         let payload = try exactly(length)
-        guard Source.integer(try exactly(4)[...]) == Int(SnapshotFormat.checksum(number, head[0], payload)) else {
+        guard Source.integer(try exactly(4)[...]) == Int(SnapshotFormat.checksum(frameNumber, head[0], payload)) else {
             throw SnapshotReader.corruption("a checksum does not match")
         }
         return (head[0], payload)

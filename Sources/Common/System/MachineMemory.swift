@@ -6,12 +6,12 @@ package enum MachineMemory {
     package static var bytes: Int? {
         let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
         let physical: Int? = pages > 0 && size > 0 ? pages * size : nil
-        return [physical, groupLimit(reading: contents)].compactMap { $0 }.min()
+        return [physical, cgroupLimit(reading: contents)].compactMap { $0 }.min()
     }
 
     /// The lowest memory limit of the process's cgroup and its ancestors, for cgroup v1 or v2.
     /// - Parameter read: returns a file's text, or `nil` if it cannot be read.
-    package static func groupLimit(reading read: (String) -> String?) -> Int? {
+    package static func cgroupLimit(reading read: (String) -> String?) -> Int? {
         let mounts = (read("/proc/self/mountinfo") ?? "").split(separator: "\n").compactMap(Mount.init)
         var limits: [Int] = []
         for line in (read("/proc/self/cgroup") ?? "").split(separator: "\n") {

@@ -13,7 +13,7 @@ enum NoCopyOnWrite {
 
     /// Disables copy-on-write for the files and subdirectories that are created in the directory from now on. File
     /// systems other than btrfs reject the flag.
-    static func begin(in directory: String) {
+    static func enable(in directory: String) {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }

@@ -3,8 +3,8 @@ import KVProtocols
 
 /// Wrappers for the storage layer's system calls, which convert errors to `StorageError`.
 package enum Posix {
-    /// Converts `errno` (or `number`) to an error. `doing` completes the message "cannot ...".
-    static func error(_ doing: String, path: String, number: Int32 = errno) -> StorageError {
+    /// Converts `errno` (or `number`) to an error. `action` completes the message "cannot ...".
+    static func error(_ action: String, path: String, number: Int32 = errno) -> StorageError {
         let code: StorageError.Code
         let advice: String
         switch number {
@@ -21,7 +21,7 @@ package enum Posix {
             code = .io
             advice = String(cString: strerror(number))
         }
-        return StorageError(code, "cannot \(doing): \(advice)", cause: name(of: number), path: path)
+        return StorageError(code, "cannot \(action): \(advice)", cause: name(of: number), path: path)
     }
 
     /// Retries a call while it fails with `EINTR`.
@@ -33,9 +33,9 @@ package enum Posix {
     }
 
     /// Opens a file. Fails if the last path component is a symbolic link.
-    static func open(_ path: String, _ flags: Int32, _ doing: String) throws(StorageError) -> Int32 {
+    static func open(_ path: String, _ flags: Int32, _ action: String) throws(StorageError) -> Int32 {
         let descriptor = retrying { Int(posixOpen(path, flags | O_CLOEXEC | O_NOFOLLOW, 0o600)) }
-        guard descriptor >= 0 else { throw error(doing, path: path) }
+        guard descriptor >= 0 else { throw error(action, path: path) }
         return Int32(descriptor)
     }
 
@@ -53,7 +53,7 @@ package enum Posix {
     }
 
     /// Makes the content of a file durable.
-    static func syncContent(_ descriptor: Int32) -> Int32 {
+    static func syncData(_ descriptor: Int32) -> Int32 {
         fdatasync(descriptor)
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 package struct SpawnedProcess {
     /// The lock that is held while a process is spawned. Without it, a child could be spawned after another child's
     /// pipe is created but before that pipe is marked close-on-exec, and would inherit the pipe and keep it open.
-    private static let starting = Mutex<Void>(())
+    private static let spawnLock = Mutex<Void>(())
 
     package let id: pid_t
     /// The descriptor for writing to the child's standard input.
@@ -17,7 +17,7 @@ package struct SpawnedProcess {
     /// Starts the process.
     /// - Throws: `.io` if the system cannot create the process or a pipe.
     package init(_ executable: String, _ arguments: [String], environment: [String: String]) throws(StorageError) {
-        (id, input, output) = try Self.starting.locked { _ throws(StorageError) in
+        (id, input, output) = try Self.spawnLock.locked { _ throws(StorageError) in
             let input = try Self.makePipe()
             defer { close(input.read) }
             var opened = [input.write]

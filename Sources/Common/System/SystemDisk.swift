@@ -12,7 +12,7 @@ package struct SystemDisk: StorageDisk {
     package init(followsDirectoryLinks: Bool = false) { self.followsDirectoryLinks = followsDirectoryLinks }
 
     package func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation {
-        defer { NoCopyOnWrite.begin(in: path) }
+        defer { NoCopyOnWrite.enable(in: path) }
         if mkdir(path, 0o700) == 0 { return .made }
         switch errno {
         case EEXIST:
@@ -140,7 +140,7 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
     }
 
     func sync() throws(StorageError) {
-        guard Posix.syncContent(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
+        guard Posix.syncData(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
     }
 
     func reserve() throws(StorageError) {

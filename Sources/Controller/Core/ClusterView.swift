@@ -58,7 +58,7 @@ struct ClusterView {
     }
 
     /// The number of partitions that have the node as a member, or as a previous member during a move.
-    func holding(_ node: NodeID) -> Int { clusterMap?.partitions.count { $0.contains(node) } ?? 0 }
+    func replicaCount(_ node: NodeID) -> Int { clusterMap?.partitions.count { $0.contains(node) } ?? 0 }
 
     func currentMap() throws(ControllerError) -> ClusterMap {
         guard let map = clusterMap else {
@@ -121,7 +121,7 @@ struct ClusterView {
         if let blockage = blockage(of: node) { return [blockage] }
         guard detector.isLive(node) else { return [] }
         return (reports[node]?.conditions ?? []).prefix(Self.maximumConditions)
-            + (isCutOff(node) ? [Self.isolation] : [])
+            + (isIsolated(node) ? [Self.isolation] : [])
     }
 
     /// The health reasons that the node reports, followed by the conditions that only the controller knows.
@@ -157,21 +157,21 @@ struct ClusterView {
 
     /// Whether a link between live nodes has been missing for long enough to rule out two other causes: a node that has
     /// just started, and a node that has exited but still counts as live.
-    func isLinkLost(from node: NodeID, to other: NodeID) -> Bool {
+    func isLinkDown(from node: NodeID, to other: NodeID) -> Bool {
         guard let since = missingLinks[PeerLink(from: node, to: other)] else { return false }
         return now - since >= settings.failAfterMilliseconds + 2 * settings.heartbeatMilliseconds
     }
 
     /// Whether a live node has no working link to any other live node and leads no partition, so that it cannot serve
     /// requests.
-    func isCutOff(_ node: NodeID) -> Bool {
+    func isIsolated(_ node: NodeID) -> Bool {
         guard !missingLinks.isEmpty, reports[node]?.leading.isEmpty == true else { return false }
         let others = state.members.map(\.id).filter { $0 != node && detector.isLive($0) }
-        return !others.isEmpty && others.allSatisfy { isLinkLost(from: node, to: $0) || isLinkLost(from: $0, to: node) }
+        return !others.isEmpty && others.allSatisfy { isLinkDown(from: node, to: $0) || isLinkDown(from: $0, to: node) }
     }
 
-    func lostLinks() -> [PeerLink] {
-        missingLinks.keys.filter { isLinkLost(from: $0.from, to: $0.to) }
+    func downLinks() -> [PeerLink] {
+        missingLinks.keys.filter { isLinkDown(from: $0.from, to: $0.to) }
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
@@ -185,7 +185,7 @@ struct ClusterView {
     /// The live nodes that resolve this node's name but cannot reach its peer address. The node cannot detect this
     /// itself.
     func missedBy(_ node: NodeID) -> [NodeID]? {
-        let missing = lostLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }
+        let missing = downLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }
         return missing.isEmpty ? nil : missing.map(\.from)
     }
 }

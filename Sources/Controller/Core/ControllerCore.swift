@@ -13,7 +13,7 @@ package final class ControllerCore {
     private let clock: ControllerClock
     private var random: any RandomNumberGenerator
     /// A random ID that distinguishes this process from any other controller that responds to heartbeats.
-    private let number: UInt64
+    private let controllerID: UInt64
 
     private let store: StateStore
     private let monitor: NodeMonitor
@@ -49,7 +49,7 @@ package final class ControllerCore {
             persistence, initial: ControllerState(cluster: cluster, name: local.cluster),
             logger: logger, clock: clock)
         let settings = store.state.settings?.applied(to: local) ?? local
-        number = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
+        controllerID = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
         self.random = random
         self.clock = clock
         self.store = store
@@ -100,7 +100,7 @@ package final class ControllerCore {
         var reply = rejection ?? replyToMember(heartbeat, now: now)
         // Without a map, only the configuration determines whose tokens `kv recover` may accept.
         if reply.verdict == .welcome, reply.isRelay != true,
-            standing.permits(clusterMap == nil ? .testify : .participate)
+            standing.permits(clusterMap == nil ? .reportState : .participate)
         {
             reply.tokens = heartbeat.tokens.flatMap { distributor.exchange($0) }
         }
@@ -109,16 +109,16 @@ package final class ControllerCore {
             reply.audited = AuditEvents(store: store).record(from: heartbeat)
             if heartbeat.isLeaving == true, rejection == nil { reply.departure = drains.depart(heartbeat.name) }
         }
-        reply.controller = number
+        reply.controller = controllerID
         reply.mapEpoch = clusterMap?.epoch ?? 0
         return reply
     }
 
     private func replyToMember(_ heartbeat: Heartbeat, now: Int) -> HeartbeatReply {
-        tracker.hear(heartbeat, now: now)
+        tracker.recordHeartbeat(heartbeat, now: now)
         if MoveScheduler.endsMove(heartbeat, monitor.view) {
             planMoves(now: now)
-            followUp(now: now)
+            updateTasks(now: now)
         }
         let view = monitor.view
         if let reason = handovers.shutdownRejection(to: heartbeat, view) {
@@ -144,11 +144,11 @@ package final class ControllerCore {
         gatekeeper.tick(now: now)
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
         watchPartitions(now: now)
-        losses.watchForLosses(view, now: now)
+        losses.updateAlarm(view, now: now)
         changes.adoptPolicy()
         policyWarnings.log(PolicyStatus(view: view), to: store.events.logger)
         planMoves(now: now)
-        followUp(now: now)
+        updateTasks(now: now)
         monitor.checkLinksAndClocks(now: now)
         distributor.saveIfDue(now: now)
         store.saveIfDue(now: now)
@@ -178,7 +178,7 @@ package final class ControllerCore {
     }
 
     /// Finishes completed tasks and reports the progress of the remaining ones.
-    private func followUp(now: Int) {
+    private func updateTasks(now: Int) {
         guard let map = clusterMap else { return }
         tracker.endRepairs(map, now: now)
         tracker.endRebalance(map, now: now) { scheduler.isIdle(plannerInput(now: now)) }
@@ -206,7 +206,7 @@ package final class ControllerCore {
             throw ControllerError(
                 .conflict,
                 "Cannot remove \(name): it is running, and has continued the cluster apart from this controller. "
-                    + "Stop it first. \(Advice.pointer)")
+                    + "Stop it first. \(Advice.statusHint)")
         }
         if try !monitor.invitations.withdraw(name) { try drains.remove(name, afterStop: afterStop) }
     }

@@ -112,7 +112,7 @@ struct ClusterEndpoints {
         guard let replicas = try query.integer("replicas", in: 1...9) else {
             throw Problem.badRequest("bad_parameter", "replicas is required")
         }
-        let wanted = PolicyDocument.Wanted(
+        let wanted = PolicyDocument.UpdateBody(
             replicas: replicas, writeQuorum: try query.integer("write_quorum", in: 1...9),
             readQuorum: try query.integer("read_quorum", in: 1...9))
         return try JSON.response(await service.plan(for: Self.policy(wanted)))
@@ -134,9 +134,9 @@ struct ClusterEndpoints {
     /// The policy in the request's body; quorums default to majorities.
     private func wantedPolicy(_ request: RequestContext) async throws -> ReplicationPolicy {
         let bytes = try await request.body.collect(upTo: Self.maximumPolicyLength)
-        let body: PolicyDocument.Wanted
+        let body: PolicyDocument.UpdateBody
         do {
-            body = try JSON.decode(PolicyDocument.Wanted.self, from: bytes)
+            body = try JSON.decode(PolicyDocument.UpdateBody.self, from: bytes)
             try bytes.withJSON { (json: inout JSONScanner) throws(JSONError) in try Self.checkPolicyFields(&json) }
         } catch let error as JSONError {
             throw Problem.badRequest("bad_policy", "invalid policy at \(error)")
@@ -148,7 +148,7 @@ struct ClusterEndpoints {
         return try Self.policy(body)
     }
 
-    private static func policy(_ body: PolicyDocument.Wanted) throws -> ReplicationPolicy {
+    private static func policy(_ body: PolicyDocument.UpdateBody) throws -> ReplicationPolicy {
         // This limit is far above any valid policy. It only ensures that the arithmetic on these numbers cannot
         // overflow.
         guard [body.replicas, body.writeQuorum ?? 1, body.readQuorum ?? 1].allSatisfy({ 0...1000 ~= $0 }) else {

@@ -11,7 +11,7 @@ enum CompressedAssets {
     /// The compressed bodies by ETag. A file that cannot be compressed has no entry, and is sent uncompressed.
     private static let bodies: [String: ByteBuffer] = {
         let bodies = WebUI.assets.map { asset in
-            do { return (asset.etag, try pack(asset.bytes)) } catch { return (asset.etag, ByteBuffer()) }
+            do { return (asset.etag, try compress(asset.bytes)) } catch { return (asset.etag, ByteBuffer()) }
         }
         return Dictionary(bodies) { first, _ in first }.filter { $0.value.readableBytes > 0 }
     }()
@@ -22,7 +22,7 @@ enum CompressedAssets {
     }
 
     /// Compresses the bytes with `HTTPResponseCompressor` in an in-memory channel.
-    private static func pack(_ bytes: [UInt8]) throws -> ByteBuffer {
+    private static func compress(_ bytes: [UInt8]) throws -> ByteBuffer {
         let channel = EmbeddedChannel(handler: HTTPResponseCompressor())
         let request = HTTPRequestHead(version: .http1_1, method: .GET, uri: "/", headers: ["Accept-Encoding": "gzip"])
         try channel.writeInbound(HTTPServerRequestPart.head(request))
@@ -32,11 +32,11 @@ enum CompressedAssets {
         ] {
             try channel.writeOutbound(part)
         }
-        var packed = ByteBuffer()
+        var compressed = ByteBuffer()
         while let part = try channel.readOutbound(as: HTTPServerResponsePart.self) {
-            if case .body(.byteBuffer(var piece)) = part { packed.writeBuffer(&piece) }
+            if case .body(.byteBuffer(var piece)) = part { compressed.writeBuffer(&piece) }
         }
         _ = try channel.finish()
-        return packed
+        return compressed
     }
 }

@@ -9,14 +9,14 @@ enum ConsoleEndpoint {
     static func respond(_ request: RequestContext) throws -> Response {
         guard let asset = WebUI.asset(path: String(request.path)) else { throw Problem.notFound(path: request.path) }
         try request.allow(.get, .head)
-        let packed = CompressedAssets.body(of: asset, for: request.headers)
+        let compressed = CompressedAssets.body(of: asset, for: request.headers)
         // The compressed representation needs a different ETag.
-        let tag = packed == nil ? asset.etag : asset.etag.dropLast() + "-gzip\""
+        let tag = compressed == nil ? asset.etag : asset.etag.dropLast() + "-gzip\""
         var headers: HTTPFields = [.contentType: asset.contentType, .eTag: tag, .vary: "Accept-Encoding"]
         let known = request.headers[.ifNoneMatch] ?? ""
         if known == "*" || known.contains(tag) { return Response(status: .notModified, headers: headers) }
-        if packed != nil { headers[.contentEncoding] = "gzip" }
+        if compressed != nil { headers[.contentEncoding] = "gzip" }
         return Response(
-            status: .ok, headers: headers, body: ResponseBody(byteBuffer: packed ?? ByteBuffer(bytes: asset.bytes)))
+            status: .ok, headers: headers, body: ResponseBody(byteBuffer: compressed ?? ByteBuffer(bytes: asset.bytes)))
     }
 }

@@ -7,14 +7,14 @@ internal import Synchronization
 package final class ControllerDirectory: Sendable {
     /// How long requests wait for a new controller. It is long enough for an election after the controller's node has
     /// hung.
-    static let takeoverTime = Duration.seconds(4)
+    static let takeoverTimeout = Duration.seconds(4)
     /// The maximum number of additional addresses that one search tries, which limits the search in a large cluster.
     /// Redirects spread the address once any node has found the controller.
     private static let sampleSize = 8
     /// How long the controller must be missing before a search includes the configured nodes that are not in the map.
     /// Such nodes were either removed, and must not take over in an ordinary failover, or have replaced all nodes in
     /// the map.
-    private static let strandedTime = Duration.seconds(10)
+    private static let unlistedNodeDelay = Duration.seconds(10)
     private static let maximumClaimants = 16
 
     private struct State {
@@ -31,7 +31,7 @@ package final class ControllerDirectory: Sendable {
         var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var named: String?
-        var contact = ContinuousClock.now
+        var lastContact = ContinuousClock.now
         var isSearching = true
     }
 
@@ -90,20 +90,20 @@ package final class ControllerDirectory: Sendable {
 
     /// The configured addresses that must not be tried yet.
     private func outsiders(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
-        guard let map, state.locked({ now < $0.contact + heartbeat + Self.strandedTime }) else { return [] }
+        guard let map, state.locked({ now < $0.lastContact + heartbeat + Self.unlistedNodeDelay }) else { return [] }
         let unlisted: [String] = names.filter { map.node(named: $0.key) == nil && $0.value != own }.map(\.value)
         return Set(unlisted).subtracting(map.nodes.compactMap(\.controlAddress))
     }
 
     /// Whether the controller was seen so recently that requests should wait for its successor.
-    var expectsController: Bool { state.locked { .now < $0.contact + heartbeat + Self.takeoverTime } }
+    var expectsController: Bool { state.locked { .now < $0.lastContact + heartbeat + Self.takeoverTimeout } }
 
     package func note(_ reply: HeartbeatReply, from address: String) {
         // The separate controller must be forgotten as soon as the map shows that it has retired.
         let isSeparate = address == separate && status.map?.system == nil
         state.locked { state in
             (state.latest, state.isSearching) = (isSeparate ? nil : address, false)
-            if reply.fence == nil, reply.isRelay != true { state.contact = .now }
+            if reply.fence == nil, reply.isRelay != true { state.lastContact = .now }
         }
     }
 
@@ -122,11 +122,11 @@ package final class ControllerDirectory: Sendable {
     func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
         guard heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil else { return false }
         return state.locked { state in
-            if standing.permits(.testify) || names[heartbeat.name] == address { state.member = (address, .now) }
+            if standing.permits(.reportState) || names[heartbeat.name] == address { state.member = (address, .now) }
             guard heartbeat.ticket != nil else { return false }
-            if standing.permits(.testify) { state.sender = address }
+            if standing.permits(.reportState) { state.sender = address }
             let known: Int? = state.claimants[heartbeat.name]?.certified
-            guard !standing.permits(.testify), heartbeat.system != nil,
+            guard !standing.permits(.reportState), heartbeat.system != nil,
                 known != nil || state.claimants.count < Self.maximumClaimants
             else { return false }
             state.claimants[heartbeat.name] = (max(known ?? .min, heartbeat.certificateStart ?? .min), .now)
@@ -136,12 +136,12 @@ package final class ControllerDirectory: Sendable {
 
     /// The unknown nodes that have recently claimed to run the controller, while this node has no map.
     var claimants: [String] {
-        state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTime }.keys.sorted() }
+        state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTimeout }.keys.sorted() }
     }
 
     /// The control address of a trusted node that has recently reported having a map, while this node has none.
     var member: String? {
-        state.locked { $0.member.flatMap { .now < $0.at + heartbeat + Self.takeoverTime ? $0.address : nil } }
+        state.locked { $0.member.flatMap { .now < $0.at + heartbeat + Self.takeoverTimeout ? $0.address : nil } }
     }
 
     /// Trusts the named node from now on. Returns `false` if it was already trusted.

@@ -29,12 +29,12 @@ struct ControllerForwarder: Sendable {
         if let response = try await probe(request, local) { return response }
         let mark: ForwardingMark? = ForwardingMark(request)
         let deadline =
-            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusTimeout)
+            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTimeout : Self.statusTimeout)
         while true {
             let location = await service.location()
             if location == .here {
                 do {
-                    return ending(try await local(request), onLeaving: location)
+                    return closingStream(try await local(request), onLeaving: location)
                 } catch let error as ControllerError where error.code == .notActive {
                     // Nothing was changed, so the next controller gets the request.
                 }
@@ -53,7 +53,7 @@ struct ControllerForwarder: Sendable {
                 if let response = try await relay(request, from: location) { return response }
                 // A local stream must close as soon as there is an address to retry, so it lasts only while the
                 // location is `.unknown`.
-                return ending(try await local(request), onLeaving: .unknown)
+                return closingStream(try await local(request), onLeaving: .unknown)
             }
             try await Task.sleep(for: Self.pollInterval)
         }
@@ -80,7 +80,7 @@ struct ControllerForwarder: Sendable {
 
     /// Wraps a local stream so that it closes when the controller moves. Its client then reconnects to the new
     /// controller.
-    private func ending(_ response: Response, onLeaving location: ControllerLocation) -> Response {
+    private func closingStream(_ response: Response, onLeaving location: ControllerLocation) -> Response {
         guard response.body.contentLength == nil else { return response }
         let body = response.body.map { part in
             guard await service.location() == location else { throw ControllerMoved() }
@@ -97,7 +97,7 @@ struct ControllerForwarder: Sendable {
         do {
             switch location {
             case .here, .unknown: return nil
-            case .retired(let nodes): return try await passThrough.ask(call(request, location, nil), anyOf: nodes)
+            case .retired(let nodes): return try await passThrough.dispatch(call(request, location, nil), anyOf: nodes)
             case .at(let address):
                 let response = try await send(
                     call(request, location, mark), to: address, until: Self.isStatus(request) ? deadline : nil)
@@ -145,7 +145,7 @@ struct ControllerForwarder: Sendable {
             defer { group.cancelAll() }
             group.addTask {
                 do {
-                    return try await passThrough.ask(call, anyOf: [NodeEndpoint(name: address, address: address)])
+                    return try await passThrough.dispatch(call, anyOf: [NodeEndpoint(name: address, address: address)])
                 } catch let problem as Problem where ["node_unreachable", "timeout"].contains(problem.code) {
                     return nil
                 }

@@ -86,8 +86,8 @@ extension Routes {
                 "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
                 respond: DescribeEndpoint.respond),
             .alive, .version, .whoAmI, .description,
-            .readiness("/readyz") { await service.unreadiness() },
-            .readiness("/readyz/rollout") { await service.unreadiness() ?? service.rolloutObstacle },
+            .readiness("/readyz") { await service.readinessObstacle() },
+            .readiness("/readyz/rollout") { await service.readinessObstacle() ?? service.rolloutObstacle },
             Route(
                 "/bootstrap", label: "other", access: .admin, inputs: [.post: []],
                 respond: EnrollmentEndpoints(service: service).bootstrap),

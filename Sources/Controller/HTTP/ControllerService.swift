@@ -15,7 +15,7 @@ package protocol ControllerService: Sendable {
     /// This node's name, and the control ports of peers that may be able to reach the controller when this node cannot.
     var relays: (origin: String, peers: [NodeEndpoint])? { get }
     /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
-    func unreadiness() async -> String?
+    func readinessObstacle() async -> String?
     /// Why a rolling restart must not continue after the node that owns this port.
     var rolloutObstacle: String? { get }
     /// Allows this process to create the cluster even if `allow_bootstrap` is false. Call it only while there is no
@@ -90,7 +90,7 @@ extension ControllerService {
     package var expectsController: Bool { false }
     package var standby: StandbyController? { nil }
     package var relays: (origin: String, peers: [NodeEndpoint])? { nil }
-    package func unreadiness() async -> String? { nil }
+    package func readinessObstacle() async -> String? { nil }
     package var rolloutObstacle: String? { nil }
 
     package func rejoin(through name: String) throws -> Bool {

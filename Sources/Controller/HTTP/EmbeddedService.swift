@@ -6,14 +6,14 @@ package import Logging
 /// The service behind a node's control port: the active controller while this node runs it, and otherwise a read-only
 /// view from the node's saved map.
 package struct EmbeddedService: ControllerService {
-    private static let absence = "No controller is active. \(Advice.pointer)."
+    private static let noControllerMessage = "No controller is active. \(Advice.statusHint)."
 
     private let controller: EmbeddedController
     private let directory: ControllerDirectory
     private let settings: ControllerSettings
     private let own: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
-    private let nodeUnreadiness: @Sendable () async -> String?
+    private let nodeReadinessObstacle: @Sendable () async -> String?
     private let rollout: @Sendable () -> String?
     private let hostNotes: @Sendable () -> [String]
     private let logger: Logger
@@ -25,13 +25,13 @@ package struct EmbeddedService: ControllerService {
         _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
         own: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
-        unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
+        readinessObstacle: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
         hostNotes: @escaping @Sendable () -> [String], logger: Logger
     ) {
         self.hostNotes = hostNotes
         self.logger = logger
         self.applyRevocations = applyRevocations
-        nodeUnreadiness = unreadiness
+        nodeReadinessObstacle = readinessObstacle
         rollout = rolloutObstacle
         self.controller = controller
         self.directory = directory
@@ -52,7 +52,7 @@ package struct EmbeddedService: ControllerService {
         )
     }
 
-    package func unreadiness() async -> String? { await nodeUnreadiness() }
+    package func readinessObstacle() async -> String? { await nodeReadinessObstacle() }
     package var rolloutObstacle: String? { rollout() }
     package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
     package func rejoin(through name: String) -> Bool { directory.trust(name) }
@@ -77,7 +77,9 @@ package struct EmbeddedService: ControllerService {
     }
 
     private func active() async throws -> Controller {
-        guard let active = await controller.active() else { throw ControllerError(.notActive, Self.absence) }
+        guard let active = await controller.active() else {
+            throw ControllerError(.notActive, Self.noControllerMessage)
+        }
         return active
     }
 
@@ -91,7 +93,9 @@ package struct EmbeddedService: ControllerService {
     }
 
     private func readable() async throws -> Controller {
-        guard let readable = await activeOrStandby() else { throw ControllerError(.notActive, Self.absence) }
+        guard let readable = await activeOrStandby() else {
+            throw ControllerError(.notActive, Self.noControllerMessage)
+        }
         return readable
     }
 
@@ -212,7 +216,7 @@ package struct EmbeddedService: ControllerService {
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         // A recovery here would switch the cluster to an embedded controller while its separate controller is merely
         // down.
-        guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.absence) }
+        guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.noControllerMessage) }
         let document: RecoveryDocument = try await controller.recover(request)
         // A wiped node must be able to join the cluster that it has recovered, or it could later create a second
         // cluster.

@@ -8,7 +8,7 @@ internal import KVSecurity
 
 /// The endpoints `/bootstrap`, `/join` and `/tokens`.
 struct EnrollmentEndpoints {
-    private static let distributionWait: Duration = .seconds(3)
+    private static let distributionTimeout: Duration = .seconds(3)
     private static let day = 86_400
     /// Names that no node may have. A node's certificate is `NAME.crt`, and `ca.crt` and `controller.crt` have other
     /// purposes.
@@ -100,7 +100,7 @@ struct EnrollmentEndpoints {
         var document: TokensDocument = change
         let sender: String = request.grant.name
         let isRevoked: Bool = sender == name || !change.tokens.contains { $0.name == sender }
-        let deadline: ContinuousClock.Instant = .now + Self.distributionWait
+        let deadline: ContinuousClock.Instant = .now + Self.distributionTimeout
         while isRevoked, !document.lagging.isEmpty, .now < deadline {
             try await Task.sleep(for: .milliseconds(50))
             // The change is saved and may come with a new secret, so a failover must not turn it into an error.

@@ -47,7 +47,7 @@ struct ForwardedTarget {
         }
         self.node = node
         timeout = .milliseconds(milliseconds)
-        uri = ForwardedTarget.clean(String(request.path)) + (query.isEmpty ? "" : "?" + ForwardedTarget.clean(query))
+        uri = ForwardedTarget.escape(String(request.path)) + (query.isEmpty ? "" : "?" + ForwardedTarget.escape(query))
     }
 
     private static let badEscape = Problem.badRequest(
@@ -55,7 +55,7 @@ struct ForwardedTarget {
 
     /// Escapes characters that a request target must not contain. Existing escapes are kept, so the node decodes once
     /// and gets the bytes that the client intended.
-    private static func clean(_ text: String) -> String {
+    private static func escape(_ text: String) -> String {
         let allowed = { (byte: UInt8) in
             byte > 0x20 && byte < 0x7F && !"\"<>\\^`{|}#[]".utf8.contains(byte)
         }

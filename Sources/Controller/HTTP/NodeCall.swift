@@ -42,9 +42,11 @@ struct NodeCall: Sendable {
         self.body = body
         client = request.streamClient
         // The node checks the token itself, because it knows which keys are requested.
-        let passed: [HTTPField.Name] = [.authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID]
+        let forwardedHeaders: [HTTPField.Name] = [
+            .authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID,
+        ]
         fields =
-            passed.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
+            forwardedHeaders.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
         if let audit = request.audit { fields.append((name: AuditedRequest.clientHeader, value: audit.client)) }
         deadline = .now() + TimeAmount(policy.totalTime ?? target.timeout + NodeCall.grace)

@@ -14,7 +14,7 @@ internal import NIOSSL
 /// Sends a call to one node, and converts the node's response into the response for the client.
 struct NodeCaller: Sendable {
     /// Response bodies up to this length are buffered; longer ones are streamed.
-    private static let collectedLength = 64 << 10
+    private static let maximumBufferedLength = 64 << 10
     /// The timeout for delivering a change to the controller. It is shorter than the default deadline of a call, so
     /// that a change such as a drain cannot arrive after its caller has been advised to check the status.
     private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
@@ -67,7 +67,7 @@ struct NodeCaller: Sendable {
             ? try await client.execute(request, deadline: call.deadline) : try await write(request, call)
         var headers = HTTPFields()
         headers.reserveCapacity(16)
-        for name in NodeCaller.keptFields {
+        for name in NodeCaller.forwardedHeaders {
             if let value = upstream.headers.first(name: name.rawName) {
                 headers.append(HTTPField(name: name, value: value))
             }
@@ -78,8 +78,8 @@ struct NodeCaller: Sendable {
             if let length { headers.append(HTTPField(name: .contentLength, value: String(length))) }
             return NodeResponse(response: Response(status: status, headers: headers))
         }
-        if let length, length <= NodeCaller.collectedLength {
-            let body = try await upstream.body.collect(upTo: NodeCaller.collectedLength)
+        if let length, length <= NodeCaller.maximumBufferedLength {
+            let body = try await upstream.body.collect(upTo: NodeCaller.maximumBufferedLength)
             return NodeResponse(
                 response: Response(status: status, headers: headers, body: ResponseBody(byteBuffer: body)),
                 isNodeLocalFailure: status == .serviceUnavailable && NodeCaller.isNodeLocalFailure(body),
@@ -131,14 +131,14 @@ struct NodeCaller: Sendable {
     private func watch(_ upstream: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
         var response = try streams.stream(for: call.client) { [streams] writer in
             try await StreamRelay.copy(upstream.body, to: &writer) {
-                await call.isObsolete?() == true || streams.isOver
+                await call.isObsolete?() == true || streams.shouldEnd
             }
         }
         for field in headers { response.headers[field.name] = field.value }
         return response
     }
 
-    private static let keptFields: [HTTPField.Name] = [
+    private static let forwardedHeaders: [HTTPField.Name] = [
         .contentType, .contentDisposition, .eTag, .allow, .retryAfter, .wwwAuthenticate, .kvServedBy, .kvLeader,
         .kvExpiresAt, .vary,
     ]
@@ -152,7 +152,7 @@ enum CallFailure {
     case late
 
     init(_ error: any Error) {
-        let silence = error as? TransportFailure ?? TransportFailure(error)
-        self = silence.isUnsent ? .notSent : silence.isLate || silence.isCancelled ? .late : .broken
+        let failure = error as? TransportFailure ?? TransportFailure(error)
+        self = failure.isUnsent ? .notSent : failure.isTimedOut || failure.isCancelled ? .late : .broken
     }
 }

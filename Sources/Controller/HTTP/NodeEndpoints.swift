@@ -83,7 +83,7 @@ struct NodeEndpoints {
         heartbeat.certificateStart = request.certificateStart
         do {
             if let standby = service.standby, standby.isControllerStalled {
-                await standby.hear(heartbeat)
+                await standby.recordHeartbeat(heartbeat)
                 throw ControllerError.blocked
             }
             return try JSON.response(await service.heartbeat(heartbeat))

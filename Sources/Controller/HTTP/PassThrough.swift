@@ -17,7 +17,7 @@ final class PassThrough: Sendable {
     private static let retryDelay = Duration.milliseconds(300)
     /// The maximum number of nodes that handle one read concurrently. If all nodes are slow, more requests would make
     /// them slower.
-    private static let maximumOpen = 3
+    private static let maximumInFlight = 3
 
     private let service: any ControllerService
     private let caller: NodeCaller
@@ -25,8 +25,8 @@ final class PassThrough: Sendable {
     private let slowNodes = SlowNodes()
     /// The round-robin counters. Streams are long-lived, so they have a separate counter that spreads them evenly over
     /// the nodes.
-    private let turn = RoundRobinCounter()
-    private let streamTurn = RoundRobinCounter()
+    private let requestCounter = RoundRobinCounter()
+    private let streamCounter = RoundRobinCounter()
 
     init(service: any ControllerService, caller: NodeCaller, bodyLimits: ValueLimits) {
         self.service = service
@@ -45,14 +45,14 @@ final class PassThrough: Sendable {
         let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
         if !call.isRead, call.hasGets, !request.lease.hasSpace() { throw Problem.responsesFull }
-        let response = try await ask(call, nodes)
+        let response = try await dispatch(call, nodes)
         request.audit?.isForwarded = true
         if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
         return response
     }
 
-    func ask(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
-        try await ask(call, slowNodes.sorted(nodes))
+    func dispatch(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
+        try await dispatch(call, slowNodes.sorted(nodes))
     }
 
     private func bodyLimit(of request: RequestContext) -> Int {
@@ -78,7 +78,7 @@ final class PassThrough: Sendable {
         guard !nodes.isEmpty else {
             throw Problem.serviceUnavailable("no_nodes", "cannot forward the request: no node is up")
         }
-        let order = isStream ? streamTurn.add() : turn.add()
+        let order = isStream ? streamCounter.add() : requestCounter.add()
         let start = Int(order % UInt(nodes.count))
         return slowNodes.sorted(Array(nodes[start...] + nodes[..<start]))
     }
@@ -94,23 +94,23 @@ final class PassThrough: Sendable {
 
     /// The state of a call so far.
     private struct Progress {
-        var rest: ArraySlice<NodeEndpoint>
+        var remainingNodes: ArraySlice<NodeEndpoint>
         /// The nodes that have received the call and have not responded.
-        var open: [NodeEndpoint] = []
+        var inFlight: [NodeEndpoint] = []
         /// A node's rejection that may not apply to other nodes.
-        var refusal: Response?
+        var rejection: Response?
         var isLate = false
     }
 
     /// Sends the call to the first node. It tries further nodes if a node is unreachable or, for a read, slow.
-    private func ask(_ call: NodeCall, _ nodes: [NodeEndpoint]) async throws -> Response {
+    private func dispatch(_ call: NodeCall, _ nodes: [NodeEndpoint]) async throws -> Response {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
-            var progress = Progress(rest: nodes[...])
+            var progress = Progress(remainingNodes: nodes[...])
             var triesNextNode = true
             while true {
-                if triesNextNode, let node = progress.rest.popFirst() {
-                    progress.open.append(node)
+                if triesNextNode, let node = progress.remainingNodes.popFirst() {
+                    progress.inFlight.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
                         // Ignore the cancellation, which means that there is already a response.
@@ -118,7 +118,7 @@ final class PassThrough: Sendable {
                         return .waited(node)
                     }
                 }
-                guard !progress.open.isEmpty, let event = await group.next() else { break }
+                guard !progress.inFlight.isEmpty, let event = await group.next() else { break }
                 do {
                     if let response = try take(event, call, &progress, triesNextNode: &triesNextNode) {
                         return .success(response)
@@ -127,7 +127,7 @@ final class PassThrough: Sendable {
                     return .failure(error)
                 }
             }
-            return progress.refusal.map { .success($0) } ?? .failure(PassThrough.problem(progress))
+            return progress.rejection.map { .success($0) } ?? .failure(PassThrough.problem(progress))
         }.get()
     }
 
@@ -149,18 +149,18 @@ final class PassThrough: Sendable {
         switch event {
         case .responded(let node, let response):
             slowNodes.remove(node)
-            progress.open.removeAll { $0 == node }
+            progress.inFlight.removeAll { $0 == node }
             guard call.isRead ? response.isNodeLocalFailure : response.isNotReadyRejection else {
                 return response.response
             }
-            progress.refusal = response.response
+            progress.rejection = response.response
             triesNextNode = true
         case .waited(let node):
-            guard progress.open.contains(node) else { break }
+            guard progress.inFlight.contains(node) else { break }
             slowNodes.add(node)
-            triesNextNode = call.isRead && progress.open.count < PassThrough.maximumOpen
+            triesNextNode = call.isRead && progress.inFlight.count < PassThrough.maximumInFlight
         case .failed(let node, let error):
-            progress.open.removeAll { $0 == node }
+            progress.inFlight.removeAll { $0 == node }
             // A `Problem` comes from a limit of the controller, not from the node.
             if let problem = error as? Problem { throw problem }
             switch CallFailure(error) {

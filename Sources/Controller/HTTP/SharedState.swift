@@ -10,18 +10,18 @@ actor SharedState {
 
     private let service: any ControllerService
     private var newest: StateSample?
-    private var taking: Task<StateSample, any Error>?
+    private var samplingTask: Task<StateSample, any Error>?
 
     init(service: any ControllerService) { self.service = service }
 
     /// The newest sample, at most `interval` old.
     func current() async throws -> StateSample {
         if let newest, ContinuousClock.now < newest.end { return newest }
-        if let taking { return try await taking.value }
+        if let samplingTask { return try await samplingTask.value }
         let (service, previous) = (service, newest)
         let task = Task { StateSample(try await service.readWithoutBlocking { await $0.snapshot() }, after: previous) }
-        taking = task
-        defer { taking = nil }
+        samplingTask = task
+        defer { samplingTask = nil }
         let sample = try await task.value
         newest = sample
         return sample
@@ -33,30 +33,30 @@ final class StateSample: Sendable {
     /// When the next sample is due.
     let end = ContinuousClock.now + SharedState.interval
     let state: StateDocument
-    let steady: StateDocument
+    let stateWithoutTimes: StateDocument
     private let number: UInt64
-    private let whole = Mutex<[UInt8]?>(nil)
+    private let encodedState = Mutex<[UInt8]?>(nil)
     /// The encoded changes since the previous sample.
     private let changes = Mutex<[UInt8]?>(nil)
 
     init(_ state: StateDocument, after previous: StateSample?) {
         self.state = state
-        steady = state.withoutTimes
+        stateWithoutTimes = state.withoutTimes
         number = (previous?.number ?? 0) + 1
     }
 
     func encoded() throws -> [UInt8] {
-        try whole.locked { whole in
-            if let whole { return whole }
+        try encodedState.locked { encodedState in
+            if let encodedState { return encodedState }
             let bytes = try JSON.encode(state)
-            whole = bytes
+            encodedState = bytes
             return bytes
         }
     }
 
     /// The encoded changes since `other`; `nil` if only times have changed.
     func encodedChanges(since other: StateSample) throws -> [UInt8]? {
-        guard number != other.number, steady != other.steady else { return nil }
+        guard number != other.number, stateWithoutTimes != other.stateWithoutTimes else { return nil }
         guard other.number + 1 == number else { return try JSON.encode(StateChanges(from: other, to: self)) }
         return try changes.locked { changes in
             if let changes { return changes }
@@ -69,6 +69,6 @@ final class StateSample: Sendable {
 
 extension StateChanges {
     fileprivate init(from old: StateSample, to new: StateSample) {
-        self.init(from: old.steady, to: new.steady, withTimes: new.state)
+        self.init(from: old.stateWithoutTimes, to: new.stateWithoutTimes, withTimes: new.state)
     }
 }

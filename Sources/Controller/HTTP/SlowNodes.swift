@@ -7,7 +7,7 @@ internal import Synchronization
 /// so other nodes are tried first until the controller notices its missing heartbeats.
 final class SlowNodes: Sendable {
     /// How long a node is avoided. After that, its missing heartbeats show the problem.
-    private static let lasting = TimeAmount.seconds(3)
+    private static let penaltyDuration = TimeAmount.seconds(3)
 
     private let until = Mutex<[String: NIODeadline]>([:])
 
@@ -15,7 +15,7 @@ final class SlowNodes: Sendable {
         until.locked { until in
             let now = NIODeadline.now()
             until = until.filter { $0.value > now }
-            until[node.name] = now + SlowNodes.lasting
+            until[node.name] = now + SlowNodes.penaltyDuration
         }
     }
 
@@ -25,11 +25,11 @@ final class SlowNodes: Sendable {
 
     /// The nodes in order of preference: those that are neither doubtful nor recently slow come first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
-        let doubted = until.locked { until in
+        let slow = until.locked { until in
             let now = NIODeadline.now()
             return Set(until.filter { $0.value > now }.keys)
         }
-        func rank(_ node: NodeEndpoint) -> Int { (node.isDoubtful ? 2 : 0) + (doubted.contains(node.name) ? 1 : 0) }
+        func rank(_ node: NodeEndpoint) -> Int { (node.isDoubtful ? 2 : 0) + (slow.contains(node.name) ? 1 : 0) }
         return (0...3).flatMap { wanted in nodes.filter { rank($0) == wanted } }
     }
 }

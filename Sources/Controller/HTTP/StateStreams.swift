@@ -39,14 +39,14 @@ final class StateStreams: Sendable {
     }
 
     /// Sends the whole state on every change, and at least every 2 seconds.
-    func state(for client: EventStreams.Client = .anybody) throws -> Response {
+    func state(for client: EventStreams.Client = .unauthenticated) throws -> Response {
         try streams.stream(for: client) { [self] writer in
             var sent: StateSample?
             var age = 0
-            while !streams.isOver {
+            while !streams.shouldEnd {
                 let sample = try await shared.current()
                 age += 1
-                if age >= StateStreams.statePeriod || sample.steady != sent?.steady {
+                if age >= StateStreams.statePeriod || sample.stateWithoutTimes != sent?.stateWithoutTimes {
                     try await writer.write(StateStreams.message(event: "state", data: try sample.encoded()))
                     (sent, age) = (sample, 0)
                 }
@@ -63,7 +63,7 @@ final class StateStreams: Sendable {
             var last = start
             var sent: StateSample?
             var age = 0
-            while !streams.isOver {
+            while !streams.shouldEnd {
                 let sample = try await shared.current()
                 age += 1
                 if let before = sent {
@@ -139,7 +139,7 @@ final class StateStreams: Sendable {
             var last = start
             var silence = 0
             try await writer.write(ByteBuffer(string: ": events of the cluster\n\n"))
-            while !streams.isOver {
+            while !streams.shouldEnd {
                 last = try await position(last)
                 let events = last == nil ? [] : try await events(after: last, limit: 1_000) ?? []
                 for event in events {

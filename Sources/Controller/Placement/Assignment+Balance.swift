@@ -26,7 +26,7 @@ private struct Balance {
     private var load: [Int]
     private var leads: [Int]
     /// `sets` as positions in `roster`, without the nodes that no longer exist.
-    private var places: [[Int]]
+    private var positions: [[Int]]
     /// For each node, the partitions that it leads and those that it follows, in ascending order.
     private var led: [[Int]]
     private var followed: [[Int]]
@@ -40,12 +40,12 @@ private struct Balance {
         wantedZones = roster.zones.counts(usable).map { min(replicas, $0) }
         load = Array(repeating: 0, count: roster.nodes.count)
         leads = load
-        places = sets.map { $0.compactMap(roster.position) }
+        positions = sets.map { $0.compactMap(roster.position) }
         led = Array(repeating: [], count: roster.nodes.count)
         followed = led
         isBlocked = Array(repeating: Array(repeating: false, count: roster.nodes.count), count: roster.nodes.count)
         for partition in sets.indices {
-            for node in places[partition] { count(partition, on: node, by: 1) }
+            for node in positions[partition] { count(partition, on: node, by: 1) }
         }
     }
 
@@ -66,17 +66,17 @@ private struct Balance {
     }
 
     private mutating func change(_ partition: Int, _ body: (inout [NodeID]) -> Void) {
-        for node in places[partition] { count(partition, on: node, by: -1) }
+        for node in positions[partition] { count(partition, on: node, by: -1) }
         body(&sets[partition])
-        places[partition] = sets[partition].compactMap(roster.position)
-        for node in places[partition] { count(partition, on: node, by: 1) }
+        positions[partition] = sets[partition].compactMap(roster.position)
+        for node in positions[partition] { count(partition, on: node, by: 1) }
     }
 
     private mutating func replace(_ old: Int, by new: Int, in partition: Int) {
         guard let slot = sets[partition].firstIndex(of: roster.nodes[old].id) else { return }
         let id = roster.nodes[new].id
         change(partition) { $0[slot] = id }
-        for member in places[partition] {
+        for member in positions[partition] {
             for other in roster.nodes.indices where isBlocked[member][other] {
                 if mayMove(partition, from: member, to: other) { isBlocked[member][other] = false }
             }
@@ -85,14 +85,14 @@ private struct Balance {
 
     /// Whether `new` can take the replica of `old` without reducing the partition's spread over zones.
     private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
-        let members = places[partition]
+        let members = positions[partition]
         return !members.contains(new) && !roster.isExcluded(new, by: members, without: old)
             && roster.zones.overlap(of: new, with: members, without: old)
                 <= roster.zones.overlap(of: old, with: members, without: old)
     }
 
     mutating func spreadOverZones() {
-        for partition in sets.indices where isCrowded(places[partition]) {
+        for partition in sets.indices where isCrowded(positions[partition]) {
             while let (old, new) = betterZone(for: partition) { replace(old, by: new, in: partition) }
         }
     }
@@ -103,7 +103,7 @@ private struct Balance {
     }
 
     private func betterZone(for partition: Int) -> (old: Int, new: Int)? {
-        let members = places[partition]
+        let members = positions[partition]
         // Replace the most loaded member that shares a zone with another member, preferably a follower.
         let crowded = roster.zones.mostCrowded(members.filter { roster.nodes[$0].keeps }, among: members)
         let leader = sets[partition].first.flatMap(roster.position)
@@ -123,10 +123,10 @@ private struct Balance {
     /// move, or the least loaded node already has all those partitions, the next pair of nodes is tried.
     private mutating func nextReplica() -> (partition: Int, old: Int, new: Int)? {
         let nodes = roster.nodes
-        let givers = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
-        let takers = roster.ascending(nodes.indices.filter { nodes[$0].accepts }) { 1 + 2 * load[$0] }
-        for old in givers {
-            for new in takers where !isBlocked[old][new] {
+        let donors = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
+        let receivers = roster.ascending(nodes.indices.filter { nodes[$0].accepts }) { 1 + 2 * load[$0] }
+        for old in donors {
+            for new in receivers where !isBlocked[old][new] {
                 guard roster.improvesBalance(load, from: old, to: new) else { break }
                 if let partition = partitionToMove(from: old, to: new) { return (partition, old, new) }
                 isBlocked[old][new] = true
@@ -176,7 +176,7 @@ private struct Balance {
             let from = queue[head]
             head += 1
             for partition in led[from] {
-                for to in places[partition].dropFirst() {
+                for to in positions[partition].dropFirst() {
                     guard to != start, hopTo[to] == nil, roster.nodes[to].keeps else { continue }
                     hopTo[to] = (from, partition, to)
                     if roster.improvesBalance(leads, from: start, to: to) {

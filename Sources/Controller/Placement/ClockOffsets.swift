@@ -46,19 +46,19 @@ public struct ClockOffsets: Sendable {
 
     public mutating func forget(_ node: NodeID) { entries[node] = nil }
 
-    /// The clocks that differ from the majority by more than `tolerated` milliseconds, among `nodes` and the
-    /// controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
-    public func deviations(of nodes: [NodeID], tolerated: Int) -> [Deviation] {
+    /// The clocks that differ from the majority by more than `toleranceMilliseconds` milliseconds, among `nodes` and
+    /// the controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
+    public func deviations(of nodes: [NodeID], toleranceMilliseconds: Int) -> [Deviation] {
         let ahead = nodes.compactMap { node in
             entries[node].map { (node: node, milliseconds: max($0.highest, $0.before ?? $0.highest)) }
         }
         let all = (ahead.map(\.milliseconds) + [0]).sorted()
         let middle = all[all.count / 2]
-        let isCertain = 2 * all.count { abs($0 - middle) <= tolerated } > all.count
-        let right = isCertain ? middle : 0
+        let isCertain = 2 * all.count { abs($0 - middle) <= toleranceMilliseconds } > all.count
+        let reference = isCertain ? middle : 0
         return (ahead.map { (Optional($0.node), $0.milliseconds) } + [(nil, 0)]).compactMap { node, milliseconds in
-            guard abs(milliseconds - right) > tolerated else { return nil }
-            return Deviation(node: node, milliseconds: milliseconds - right, isCertain: isCertain)
+            guard abs(milliseconds - reference) > toleranceMilliseconds else { return nil }
+            return Deviation(node: node, milliseconds: milliseconds - reference, isCertain: isCertain)
         }
     }
 }

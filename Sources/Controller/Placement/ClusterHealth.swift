@@ -97,17 +97,17 @@ package struct ClusterHealth: Sendable {
             isInSync: isCurrent
                 ? isSynced && leader?.lagging.contains(where: membership.members.contains) == false : nil
         )
-        guard !everyone.allSatisfy(isFlawless) else { return result }
+        guard !everyone.allSatisfy(isHealthy) else { return result }
         func reached(from node: NodeID) -> [NodeID] {
             nodes[node]?.isUp == true ? everyone.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
         }
         // A leader that is connected to a read quorum remains the leader, even if another node has better links.
         let followers: [NodeID] = leader?.node.map(reached) ?? []
-        let isLed: Bool = membership.isReadQuorum(followers, policy: policy)
-        let quorums: [[NodeID]] = (isLed ? [followers] : everyone.map(reached))
+        let hasLeader: Bool = membership.isReadQuorum(followers, policy: policy)
+        let quorums: [[NodeID]] = (hasLeader ? [followers] : everyone.map(reached))
             .map { $0.filter { nodes[$0]?.isStalled == false } }
             .filter {
-                isLed ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
+                hasLeader ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
             }
         result.hasQuorum = !quorums.isEmpty
         result.reads =
@@ -121,7 +121,7 @@ package struct ClusterHealth: Sendable {
         return result
     }
 
-    private func isFlawless(_ id: NodeID) -> Bool {
+    private func isHealthy(_ id: NodeID) -> Bool {
         nodes[id].map { $0.isUp && !$0.isStalled && !$0.isFull && $0.unreachable.isEmpty } ?? false
     }
 
@@ -141,7 +141,7 @@ package struct ClusterHealth: Sendable {
     package func survivors(of membership: Membership, in index: Int) -> Survivors {
         let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
         if membership.canWork(with: intact, policy: policy) { return .quorum }
-        return membership.meetsEveryWrite(intact, policy: policy) ? .complete : .uncertain
+        return membership.intersectsEveryWriteQuorum(intact, policy: policy) ? .complete : .uncertain
     }
 
     // MARK: Further failures

@@ -80,10 +80,10 @@ package struct Dispensability: Sendable {
                 return !partitions[partition].isReadQuorum(witnesses, policy: policy)
             }.map { .noReadQuorum(partition: $0) }
         case .drain:
-            let takers = nodes.filter { id, other in
+            let receivers = nodes.filter { id, other in
                 id != node && other.condition.isLive && !other.isDraining && !other.isDegraded
             }
-            let remaining = ZoneIsolation.count(takers.values.map(\.isolatedZone))
+            let remaining = ZoneIsolation.count(receivers.values.map(\.isolatedZone))
             // A cluster that was created with fewer nodes than replicas needs only as many nodes as its member sets
             // have.
             let needed = max(1, partitions.map(\.members.count).max() ?? 1)

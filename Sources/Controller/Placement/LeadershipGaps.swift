@@ -7,45 +7,46 @@ public struct LeadershipGaps: Sendable {
     private static let decayDivisor = 4
     /// The maximum time that one step counts, in milliseconds. A longer gap means that the controller's own process was
     /// paused.
-    private static let longestStep = 1_000
+    private static let maximumStepMilliseconds = 1_000
 
     /// The time without a leader, in milliseconds, from which a gap counts as a fault. It is longer than any planned
     /// change.
-    public let tolerated: Int
+    public let toleranceMilliseconds: Int
     private var partitions: [Gap] = []
     private var lastStep: Int?
 
     private struct Gap {
         var milliseconds = 0
-        var wasLed = false
+        var hadLeader = false
     }
 
-    public init(tolerated: Int) {
-        self.tolerated = tolerated
+    public init(toleranceMilliseconds: Int) {
+        self.toleranceMilliseconds = toleranceMilliseconds
     }
 
     /// Records which partitions have a leader now. O(partitions).
-    public mutating func step(isLed: [Bool], now: Int) {
-        let passed = min(Self.longestStep, max(0, now - (lastStep ?? now)))
+    public mutating func step(hasLeader: [Bool], now: Int) {
+        let elapsed = min(Self.maximumStepMilliseconds, max(0, now - (lastStep ?? now)))
         lastStep = now
-        if partitions.count != isLed.count { partitions = [Gap](repeating: Gap(), count: isLed.count) }
-        for (index, isLed) in isLed.enumerated() {
-            if isLed {
-                partitions[index].wasLed = true
-                partitions[index].milliseconds = max(0, partitions[index].milliseconds - passed / Self.decayDivisor)
+        if partitions.count != hasLeader.count { partitions = [Gap](repeating: Gap(), count: hasLeader.count) }
+        for (index, hasLeader) in hasLeader.enumerated() {
+            if hasLeader {
+                partitions[index].hadLeader = true
+                partitions[index].milliseconds = max(0, partitions[index].milliseconds - elapsed / Self.decayDivisor)
             } else {
-                partitions[index].milliseconds = min(2 * tolerated, partitions[index].milliseconds + passed)
+                partitions[index].milliseconds = min(
+                    2 * toleranceMilliseconds, partitions[index].milliseconds + elapsed)
             }
         }
     }
 
     /// Whether a leaderless partition has lacked a leader for longer than a planned change would explain.
     public func isFault(_ partition: Int) -> Bool {
-        partitions.indices.contains(partition) && partitions[partition].milliseconds >= tolerated
+        partitions.indices.contains(partition) && partitions[partition].milliseconds >= toleranceMilliseconds
     }
 
     /// Whether the partition has had a leader at any time since tracking started.
-    public func wasLed(_ partition: Int) -> Bool {
-        partitions.indices.contains(partition) && partitions[partition].wasLed
+    public func hadLeader(_ partition: Int) -> Bool {
+        partitions.indices.contains(partition) && partitions[partition].hadLeader
     }
 }

@@ -43,10 +43,10 @@ public struct LossAlarm: Sendable {
     /// - Parameters:
     ///   - losses: all nodes that are down and hold replicas.
     ///   - total: the number of nodes that are up or hold replicas.
-    ///   - unheard: the nodes that have not sent a heartbeat yet, and may or may not be up.
-    public mutating func step(losses: [Loss], total: Int, unheard: Set<NodeID> = []) -> Change? {
+    ///   - withoutHeartbeat: the nodes that have not sent a heartbeat yet, and may or may not be up.
+    public mutating func step(losses: [Loss], total: Int, withoutHeartbeat: Set<NodeID> = []) -> Change? {
         let down = Set(losses.map(\.node))
-        ignored = ignored.filter { down.contains($0) || unheard.contains($0) }
+        ignored = ignored.filter { down.contains($0) || withoutHeartbeat.contains($0) }
         if isRaised {
             guard 2 * nodes.count(where: down.contains) < total else { return nil }
             nodes = []

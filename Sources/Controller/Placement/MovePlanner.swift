@@ -118,11 +118,11 @@ public struct MovePlanner: Sendable {
     public let limitPerNode: Int
     /// The number of partitions that should move but have not started, as of the last `plan`. They wait because of the
     /// limits, too few live members, a cluster that is not yet stable, or an alarm.
-    public var waiting: Int { corrupt + uneven }
+    public var waiting: Int { waitingRepairs + waitingRebalances }
     /// The repairs and drains that wait for space, as of the last `plan`. `waiting` does not include them.
     package private(set) var shortage = SpaceShortage()
-    private var corrupt = 0
-    private var uneven = 0
+    private var waitingRepairs = 0
+    private var waitingRebalances = 0
     /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
     private var repairing: Set<Int> = []
 
@@ -138,21 +138,21 @@ public struct MovePlanner: Sendable {
     /// rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the partitions that
     /// have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
-        var turn = PlannerPass(input, limit: limit, limitPerNode: limitPerNode)
+        var pass = PlannerPass(input, limit: limit, limitPerNode: limitPerNode)
         repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }
         for partition in input.partitions.indices where input.partitions[partition].isJoint {
-            turn.endMove(partition, isRepair: repairing.contains(partition))
+            pass.advanceMove(partition, isRepair: repairing.contains(partition))
         }
-        turn.evictQuarantined()
-        turn.transferLeaderships()
-        corrupt = turn.repairAndDrain()
-        shortage = turn.shortage
-        if let seen = input.isHalted ? 0 : turn.rebalance() { uneven = seen }
-        for step in turn.steps where step.kind == .start(.repair) {
+        pass.evictQuarantined()
+        pass.transferLeaderships()
+        waitingRepairs = pass.repairAndDrain()
+        shortage = pass.shortage
+        if let seen = input.isHalted ? 0 : pass.rebalance() { waitingRebalances = seen }
+        for step in pass.steps where step.kind == .start(.repair) {
             // Track only the moves that drop a member. A set that only grows has no failed member that could return.
             let members = step.membership.members
             if step.membership.previous?.allSatisfy(members.contains) == false { repairing.insert(step.partition) }
         }
-        return turn.steps
+        return pass.steps
     }
 }

@@ -7,7 +7,7 @@ struct PlannerPass {
     private(set) var shortage = SpaceShortage()
     private var space: SpaceBudget
     private var partitions: [Membership]
-    private var isTaken: [Bool]
+    private var hasStep: [Bool]
     private let condition: [NodeID: FailureDetector.Condition]
     private let draining: Set<NodeID>
     private let isolation: ZoneIsolation
@@ -25,7 +25,7 @@ struct PlannerPass {
         self.limitPerNode = limitPerNode
         partitions = input.partitions
         space = input.space.afterMoves(in: input.partitions)
-        isTaken = Array(repeating: false, count: input.partitions.count)
+        hasStep = Array(repeating: false, count: input.partitions.count)
         condition = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
         draining = Set(input.nodes.filter(\.isDraining).map(\.id))
         isolation = ZoneIsolation(
@@ -75,7 +75,7 @@ struct PlannerPass {
         count(partition, by: -1)
         partitions[partition] = membership
         count(partition, by: 1)
-        isTaken[partition] = true
+        hasStep[partition] = true
     }
 
     private func placementNodes(settledOnly: Bool) -> [PlacementNode] {
@@ -90,7 +90,7 @@ struct PlannerPass {
 
     // MARK: Moves in progress
 
-    mutating func endMove(_ partition: Int, isRepair: Bool) {
+    mutating func advanceMove(_ partition: Int, isRepair: Bool) {
         let membership = partitions[partition]
         guard let previous = membership.previous else { return }
         let rebuild = rebuild(of: partition)
@@ -107,7 +107,7 @@ struct PlannerPass {
             return take(partition, next, next.isJoint ? .retarget : .revert)
         }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
-            !isAwaited(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
+            !isStillCopying(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
         {
             let final = rebuild.finishing(replicas: input.policy.replicas) { !isLost($0) && !draining.contains($0) }
             if isSafe(final, for: partition) { take(partition, final, .finish) }
@@ -129,7 +129,7 @@ struct PlannerPass {
     /// quorum that excludes this member. However, a leaving member is useful until its replacement is complete, and the
     /// copying should count towards the limits. The move does not wait for a member that has no disk space left, or
     /// whose heartbeats do not reach the controller.
-    private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
+    private func isStillCopying(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
         membership.newcomers.contains {
             condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
         }
@@ -170,7 +170,7 @@ struct PlannerPass {
 
     mutating func evictQuarantined() {
         for partition in input.quarantined.keys.sorted() where !input.isHalted && partitions.indices ~= partition {
-            guard !isTaken[partition], let next = rebuild(of: partition).evicting(), hasQuorum(next),
+            guard !hasStep[partition], let next = rebuild(of: partition).evicting(), hasQuorum(next),
                 isWithinLimits(partition, for: next)
             else { continue }
             take(partition, next, .evict)
@@ -180,7 +180,7 @@ struct PlannerPass {
     /// Transfers the leadership of nodes that are about to be stopped. This copies nothing, so no limit applies.
     mutating func transferLeaderships() {
         guard !input.yielding.isEmpty else { return }
-        for partition in partitions.indices where !partitions[partition].isJoint && !isTaken[partition] {
+        for partition in partitions.indices where !partitions[partition].isJoint && !hasStep[partition] {
             let members = partitions[partition].members
             let target = members.filter { !input.yielding.contains($0) } + members.filter(input.yielding.contains)
             guard let next = partitions[partition].moving(to: target), hasQuorum(next) else { continue }
@@ -200,11 +200,11 @@ struct PlannerPass {
             partitions.indices.compactMap { partition in
                 let now = partitions[partition]
                 let isResized = quorum(for: partition).map { $0 != now.quorum } ?? false
-                guard !now.isJoint, !isTaken[partition], isResized || Set(targets[partition]) != Set(now.members)
+                guard !now.isJoint, !hasStep[partition], isResized || Set(targets[partition]) != Set(now.members)
                 else { return nil }
-                let isCorrupt = now.members.contains(where: isLost) || targets[partition].count > now.members.count
+                let needsRepair = now.members.contains(where: isLost) || targets[partition].count > now.members.count
                 let reason: MovePlanner.Reason =
-                    isCorrupt ? .repair : now.members.contains(where: draining.contains) ? .drain : .rebalance
+                    needsRepair ? .repair : now.members.contains(where: draining.contains) ? .drain : .rebalance
                 return reason == wanted ? (now.members.count(where: isLive), partition) : nil
             }
         }
@@ -241,7 +241,7 @@ struct PlannerPass {
         else { return 0 }
         // Exclude the nodes that are short of space, because a target assignment that does not fit would never be
         // reached.
-        let tight: Set<NodeID> = space.tightNodes
+        let tight: Set<NodeID> = space.nodesLowOnSpace
         for index in nodes.indices where tight.contains(nodes[index].id) { nodes[index].accepts = false }
         let targets = Assignment.balanced(sets, nodes: nodes, replicas: input.policy.replicas)
         var started = inFlight

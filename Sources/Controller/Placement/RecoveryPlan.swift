@@ -42,7 +42,7 @@ public struct RecoveryPlan: Hashable, Sendable {
     ///   - maps: all known maps, at least one. The newest determines the policy.
     public init(epoch: UInt64, maps: [ClusterMap], witnesses: [Witness]) {
         guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else { return }
-        let told = witnesses.map { witness in
+        let reportedPartitions = witnesses.map { witness in
             Dictionary(witness.holdings.partitions.map { ($0.partition, $0) }) { first, _ in first }
         }
         let responded = Set(witnesses.map(\.node.id))
@@ -50,7 +50,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         for index in newest.partitions.indices {
             let known =
                 maps.compactMap { index < $0.partitions.count ? $0.partitions[index] : nil }
-                + told.compactMap { $0[PartitionID(UInt16(index))]?.membership }
+                + reportedPartitions.compactMap { $0[PartitionID(UInt16(index))]?.membership }
             bases.append(Self.newest(of: known))
         }
         let targets = Assignment.repaired(
@@ -67,7 +67,8 @@ public struct RecoveryPlan: Hashable, Sendable {
             let survivors: ClusterHealth.Survivors? =
                 isSuperseded ? .uncertain : base.map { health.survivors(of: $0, in: index) }.max()
             if survivors == .quorum {
-                partitions.append(Self.whole(base, epoch: epoch, quorum: quorum, sound: sound, restored: restored))
+                partitions.append(
+                    Self.membershipWithQuorum(base, epoch: epoch, quorum: quorum, sound: sound, restored: restored))
                 continue
             }
             if survivors == .complete {
@@ -75,24 +76,24 @@ public struct RecoveryPlan: Hashable, Sendable {
                 // The machine from which a restored directory was copied may still be running, too.
                 absent.formUnion(base.flatMap(\.everyone).filter { !responded.contains($0) || restored.contains($0) })
                 partitions.append(
-                    Self.replacing(
+                    Self.membershipWithoutQuorum(
                         base, epoch: epoch, members: targets[index].filter(responded.contains), quorum: quorum,
                         sound: sound, responded: responded))
                 continue
             }
             incomplete.append(index)
-            let hasReplica: Bool = zip(witnesses, told).contains { witness, told in
-                Self.isComplete(told[PartitionID(UInt16(index))], on: witness.node.id, base)
+            let hasReplica: Bool = zip(witnesses, reportedPartitions).contains { witness, reportedPartitions in
+                Self.isComplete(reportedPartitions[PartitionID(UInt16(index))], on: witness.node.id, base)
             }
             if !hasReplica { lost.append(index) }
             absent.formUnion(base.flatMap(\.everyone).filter { !responded.contains($0) })
-            let holders = zip(witnesses, told).filter { witness, told in
-                let own = told[PartitionID(UInt16(index))]
+            let holders = zip(witnesses, reportedPartitions).filter { witness, reportedPartitions in
+                let own = reportedPartitions[PartitionID(UInt16(index))]
                 return own?.hasRecords == true || own?.membership.contains(witness.node.id) == true
                     || base.contains { $0.contains(witness.node.id) }
             }.map(\.0.node.id)
             partitions.append(
-                Self.rest(
+                Self.membershipAfterLoss(
                     epoch: epoch, members: targets[index].filter(responded.contains),
                     holders: holders, quorum: quorum))
         }
@@ -138,7 +139,7 @@ public struct RecoveryPlan: Hashable, Sendable {
     /// The membership for a partition whose intact replicas form a quorum, and so have all acknowledged writes. The
     /// members stay the same, and those with intact data directories supply the data. A member whose directory was
     /// restored drops its replica and receives a new one.
-    private static func whole(
+    private static func membershipWithQuorum(
         _ base: [Membership], epoch: UInt64, quorum: Quorum, sound: [NodeID], restored: Set<NodeID>
     ) -> Membership {
         let everyone = base.flatMap(\.everyone)
@@ -158,7 +159,7 @@ public struct RecoveryPlan: Hashable, Sendable {
     /// The membership for a partition whose intact replicas have all acknowledged writes, but no quorum. The intact
     /// replicas supply all data, and the other replicas start empty. All old members that responded are still listed as
     /// previous members, so that they have left the old membership before the new membership commits a write.
-    private static func replacing(
+    private static func membershipWithoutQuorum(
         _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], responded: Set<NodeID>
     ) -> Membership {
         let previous: [NodeID] = responded.intersection(base.flatMap(\.everyone)).sorted()
@@ -173,7 +174,9 @@ public struct RecoveryPlan: Hashable, Sendable {
 
     /// The membership for a partition that may have lost writes. Every node in `holders` supplies its data, and no node
     /// drops any data.
-    private static func rest(epoch: UInt64, members: [NodeID], holders: [NodeID], quorum: Quorum) -> Membership {
+    private static func membershipAfterLoss(epoch: UInt64, members: [NodeID], holders: [NodeID], quorum: Quorum)
+        -> Membership
+    {
         let previous = Array(holders.prefix(maximumNodes - members.count))
         let nodes = members + previous.filter { !members.contains($0) }
         return Membership(

@@ -14,10 +14,10 @@ package struct ReplicaGaps: Sendable {
     }
 
     /// How long replicas may differ outside a move, in milliseconds.
-    private let tolerated: Int
+    private let toleranceMilliseconds: Int
     private var gaps: [Gap] = []
 
-    package init(tolerated: Int) { self.tolerated = tolerated }
+    package init(toleranceMilliseconds: Int) { self.toleranceMilliseconds = toleranceMilliseconds }
 
     /// Updates the state of every partition. O(partitions).
     package mutating func step(_ partitions: [ClusterHealth.Partition], isMoving: (Int) -> Bool, now: Int) {
@@ -25,7 +25,7 @@ package struct ReplicaGaps: Sendable {
         for (index, partition) in partitions.enumerated() {
             let lags: Bool = partition.isInSync == false && !isMoving(index)
             gaps[index].lagsSince = lags ? gaps[index].lagsSince ?? now : nil
-            if partition.lacksReplica || now - (gaps[index].lagsSince ?? now) >= tolerated {
+            if partition.lacksReplica || now - (gaps[index].lagsSince ?? now) >= toleranceMilliseconds {
                 gaps[index].state = .incomplete
             } else if partition.isInSync == true {
                 gaps[index].state = .complete

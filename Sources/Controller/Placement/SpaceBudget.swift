@@ -21,7 +21,7 @@ package struct SpaceBudget: Hashable, Sendable {
     }
 
     /// The nodes that lack space for some partition.
-    var tightNodes: Set<NodeID> {
+    var nodesLowOnSpace: Set<NodeID> {
         let largest: UInt64 = sizes.max() ?? 0
         return Set(available.filter { $0.value <= largest }.keys)
     }

@@ -79,43 +79,43 @@ public struct Membership: Hashable, Sendable, Codable {
         joined.first { $0.node == node }?.epoch
     }
 
-    /// Whether `have` is a quorum of every active member set. `size` maps a set's size to its quorum size.
-    public func isQuorum(_ have: some Sequence<NodeID>, size: (Int) -> Int) -> Bool {
+    /// Whether `available` is a quorum of every active member set. `size` maps a set's size to its quorum size.
+    public func isQuorum(_ available: some Sequence<NodeID>, size: (Int) -> Int) -> Bool {
         func reaches(_ set: [NodeID]) -> Bool {
             var count = 0
-            for node in have where set.contains(node) { count += 1 }
+            for node in available where set.contains(node) { count += 1 }
             return count >= size(set.count)
         }
         return reaches(members) && (previous.map(reaches) ?? true)
     }
 
-    /// Whether the nodes in `have` are enough to elect a leader and to commit its writes, in every active member set.
-    /// `policy` applies if the membership has no quorum sizes of its own.
-    public func canWork(with have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(have, policy: policy) { $0.both(of: $1) }
+    /// Whether the nodes in `available` are enough to elect a leader and to commit its writes, in every active member
+    /// set. `policy` applies if the membership has no quorum sizes of its own.
+    public func canWork(with available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
+        reaches(available, policy: policy) { $0.both(of: $1) }
     }
 
-    /// Whether `have` is a read quorum of every active member set.
-    public func isReadQuorum(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(have, policy: policy) { $0.read(of: $1) }
+    /// Whether `available` is a read quorum of every active member set.
+    public func isReadQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
+        reaches(available, policy: policy) { $0.read(of: $1) }
     }
 
-    /// Whether `have` is a write quorum of every active member set.
-    public func isWriteQuorum(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(have, policy: policy) { $0.write(of: $1) }
+    /// Whether `available` is a write quorum of every active member set.
+    public func isWriteQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
+        reaches(available, policy: policy) { $0.write(of: $1) }
     }
 
-    /// Whether `have` intersects every write quorum of every active member set.
-    package func meetsEveryWrite(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
-        reaches(have, policy: policy) { $1 - $0.write(of: $1) + 1 }
+    /// Whether `available` intersects every write quorum of every active member set.
+    package func intersectsEveryWriteQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
+        reaches(available, policy: policy) { $1 - $0.write(of: $1) + 1 }
     }
 
     private func reaches(
-        _ have: some Sequence<NodeID>, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
+        _ available: some Sequence<NodeID>, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
     ) -> Bool {
-        let have = Set(have)
+        let available = Set(available)
         func reaches(_ set: [NodeID], _ quorum: Quorum?) -> Bool {
-            set.count(where: have.contains) >= size(quorum ?? policy.quorum, set.count)
+            set.count(where: available.contains) >= size(quorum ?? policy.quorum, set.count)
         }
         return reaches(members, quorum) && (previous.map { reaches($0, previousQuorum) } ?? true)
     }

@@ -6,11 +6,11 @@ package enum CounterRange {
     /// The highest value to which a counter may jump. Beyond it, a counter advances only in small steps, so one bad
     /// message cannot exhaust the range. No real cluster reaches this value: a restore raises ballots to at most 2^61,
     /// and a recovery adds at most 10^12.
-    package static let plausible: UInt64 = 3 << 60
-    /// The equivalent of `plausible` for node IDs, to which a recovery adds about a million.
-    package static let plausibleNode = NodeID(1 << 31)
+    package static let plausibleLimit: UInt64 = 3 << 60
+    /// The equivalent of `plausibleLimit` for node IDs, to which a recovery adds about a million.
+    package static let plausibleNodeLimit = NodeID(1 << 31)
     /// The end of the year 9999, in seconds since 1970. Later times cannot be formatted.
-    package static let lastSecond: UInt64 = 253_402_300_799
+    package static let maximumUnixSeconds: UInt64 = 253_402_300_799
 }
 
 /// A field of a heartbeat or its reply has a value that no release sends.
@@ -31,7 +31,7 @@ package struct RangeError: Error, Hashable, CustomStringConvertible {
 private enum Limit {
     /// The maximum length of names, addresses and versions, in bytes.
     static let text: Int = 4_096
-    static let words: Int = 16
+    static let strings: Int = 16
     static let nodes: Int = 1_024
     static let replicas: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
@@ -51,12 +51,12 @@ extension Heartbeat {
         try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
         let lists: [[NodeID]?] = [unreachable, unstable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
         try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
-        let words: [[String]] = [
+        let strings: [[String]] = [
             launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? [], notes ?? [],
         ]
         try RangeError.require(
             "launch, drop_claimants or notes",
-            words.allSatisfy { $0.count <= Limit.words && $0.allSatisfy { $0.utf8.count <= Limit.text } })
+            strings.allSatisfy { $0.count <= Limit.strings && $0.allSatisfy { $0.utf8.count <= Limit.text } })
         try RangeError.require("leading", leading.count <= Slot.count)
         try RangeError.require("following", following?.count ?? 0 <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {
@@ -73,9 +73,9 @@ extension Heartbeat {
         (result.unflushed, result.bytesReusable) = (unflushed.map(clamp), bytesReusable.map(clamp))
         result.bytesReserved = bytesReserved.map(clamp)
         result.bytesForMoves = bytesForMoves.map(clamp)
-        result.wallMilliseconds = wallMilliseconds.map { min($0, CounterRange.lastSecond * 1_000) }
-        result.certificateEnd = certificateEnd.map { min($0, CounterRange.lastSecond) }
-        result.authorityEnd = authorityEnd.map { min($0, CounterRange.lastSecond) }
+        result.wallMilliseconds = wallMilliseconds.map { min($0, CounterRange.maximumUnixSeconds * 1_000) }
+        result.certificateEnd = certificateEnd.map { min($0, CounterRange.maximumUnixSeconds) }
+        result.caExpiry = caExpiry.map { min($0, CounterRange.maximumUnixSeconds) }
         for (index, entry) in leading.enumerated() {
             result.leading[index].progress = entry.progress.map {
                 Progress(

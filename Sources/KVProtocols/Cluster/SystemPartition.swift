@@ -9,10 +9,10 @@ package protocol SystemPartition: Sendable {
 
     /// Records the sender's peer address. If all addresses change, the nodes must connect to each other before a map
     /// can list the new addresses.
-    func notePeer(_ heartbeat: Heartbeat)
+    func recordPeerAddress(_ heartbeat: Heartbeat)
 
     /// Records a member's report that a recovery has dropped this node, which then stops voting. See `LeftBehind`.
-    func noteDrop(of node: NodeID, by witness: NodeID)
+    func recordDrop(of node: NodeID, by witness: NodeID)
 }
 
 package struct SystemStatus: Sendable {

@@ -56,9 +56,9 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
     /// When the first CA in the node's `ca.crt` expires, in seconds since 1970.
-    package var authorityEnd: UInt64?
-    /// How long before `authorityEnd` operators are warned. Distributing a new CA to every client takes time.
-    package static let authorityWarningSeconds = 90 * 86_400
+    package var caExpiry: UInt64?
+    /// How long before `caExpiry` operators are warned. Distributing a new CA to every client takes time.
+    package static let caWarningSeconds = 90 * 86_400
     /// The node's audit records that the controller has not acknowledged yet.
     package var audit: [AuditRecord]?
     /// The join ticket, if the node joined with `kv node --join`.
@@ -90,7 +90,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isCopy: Bool?
     /// Set while a node without a map receives heartbeats from an existing cluster, or its data directory belongs to an
     /// existing cluster.
-    package var hearsCluster: Bool?
+    package var hasDetectedCluster: Bool?
     /// The IDs in `ClusterMap.dropped`.
     package var dropped: [NodeID]?
     /// Set while the node and its peers can commit writes to a partition, or if they could when a recovery dropped
@@ -240,7 +240,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"
-        case hearsCluster = "hears_cluster"
+        case hasDetectedCluster = "hears_cluster"
         case dropped, launch
         case isServing = "serving"
         case servedBoot = "served_boot"
@@ -250,7 +250,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
-        case authorityEnd = "authority_end"
+        case caExpiry = "authority_end"
         case ticket, tokens, settings, audit, rollout
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"

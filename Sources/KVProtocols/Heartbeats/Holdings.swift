@@ -48,11 +48,11 @@ extension ClusterMap {
     /// two controllers published them. O(partitions).
     public var checksum: UInt32 {
         var checksum = CRC32C()
-        func take(_ set: [NodeID]?) {
+        func addToChecksum(_ set: [NodeID]?) {
             checksum.update(UInt64(set?.count ?? 0) + (set == nil ? 0 : 1 << 32))
             for node in set ?? [] { checksum.update(UInt64(node.rawValue)) }
         }
-        func take(_ quorum: Quorum?) {
+        func addToChecksum(_ quorum: Quorum?) {
             checksum.update(quorum.map { UInt64($0.write) << 32 + UInt64($0.read) } ?? 0)
         }
         for number in [cluster, epoch, UInt64(level)] { checksum.update(number) }
@@ -61,10 +61,10 @@ extension ClusterMap {
         }
         for partition in partitions + (system.map { [$0] } ?? []) {
             checksum.update(partition.epoch)
-            take(partition.members)
-            take(partition.previous)
-            take(partition.quorum)
-            take(partition.previousQuorum)
+            addToChecksum(partition.members)
+            addToChecksum(partition.previous)
+            addToChecksum(partition.quorum)
+            addToChecksum(partition.previousQuorum)
         }
         return checksum.value
     }

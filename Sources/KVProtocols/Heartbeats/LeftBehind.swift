@@ -39,7 +39,7 @@ extension ClusterMap {
     package func dropped(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }
 
     /// Removes a node from `dropped`, so that the cluster stops contacting it.
-    package mutating func forgetDropped(_ name: String) {
+    package mutating func removeDropped(_ name: String) {
         dropped?.removeAll { $0.name == name }
         if dropped?.isEmpty == true { dropped = nil }
     }

@@ -40,7 +40,7 @@ package enum Standing: Comparable, Sendable {
         /// to rejoin with only this permission.
         case apply
         /// Be trusted when reporting the cluster's state and the controller's address.
-        case testify
+        case reportState
         /// Read keys, open peer links, change tokens, and specify the original client of a forwarded request.
         case participate
     }
@@ -48,7 +48,7 @@ package enum Standing: Comparable, Sendable {
     package func permits(_ action: Action) -> Bool {
         switch action {
         case .apply: self > .superseded
-        case .testify: self >= .configured
+        case .reportState: self >= .configured
         case .participate: self == .member
         }
     }

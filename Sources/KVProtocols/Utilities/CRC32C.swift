@@ -25,12 +25,12 @@ public struct CRC32C: Sendable {
 
     public mutating func update(_ bytes: UnsafeRawBufferPointer) {
         #if arch(x86_64)
-        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.folds, let start = bytes.baseAddress {
+        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.supportsFolding, let start = bytes.baseAddress {
             state = kv_crc32c_fold(state, start.assumingMemoryBound(to: UInt8.self), nil, bytes.count)
             return
         }
         #endif
-        state = CRC32C.inLanes(state, bytes)
+        state = CRC32C.updateInLanes(state, bytes)
     }
 
     /// Copies `bytes` to `target`, which must be large enough, and adds the copied bytes to the checksum. Compared with
@@ -38,7 +38,7 @@ public struct CRC32C: Sendable {
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
         precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
-        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.folds, let start = bytes.baseAddress,
+        if bytes.count >= CRC32C.minimumFoldLength, CRC32C.supportsFolding, let start = bytes.baseAddress,
             let end = target.baseAddress
         {
             let source = start.assumingMemoryBound(to: UInt8.self)
@@ -51,7 +51,7 @@ public struct CRC32C: Sendable {
             let end = min(done + CRC32C.copyChunkBytes, bytes.count)
             let part = UnsafeMutableRawBufferPointer(rebasing: target[done..<end])
             part.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[done..<end]))
-            state = CRC32C.inLanes(state, UnsafeRawBufferPointer(part))
+            state = CRC32C.updateInLanes(state, UnsafeRawBufferPointer(part))
             done = end
         }
     }
@@ -69,7 +69,7 @@ public struct CRC32C: Sendable {
 
     /// Updates the state with the CRC instruction, in parallel lanes. Falls back to tables if the CPU lacks the
     /// instruction.
-    static func inLanes(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
+    static func updateInLanes(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         #if arch(x86_64)
         if let tables = CRC32C.laneTables {
             guard let start = bytes.baseAddress else { return state }
@@ -81,7 +81,7 @@ public struct CRC32C: Sendable {
     }
 
     #if arch(x86_64)
-    private static let folds = kv_crc32c_folds() != 0
+    private static let supportsFolding = kv_crc32c_folds() != 0
     /// The minimum length for folding, because parallel lanes are just as fast on shorter input. `kv_crc32c_fold`
     /// requires at least 64 bytes.
     private static let minimumFoldLength = 128

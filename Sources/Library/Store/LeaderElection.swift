@@ -19,7 +19,7 @@ public import ServiceLifecycle
 /// transaction.
 public struct LeaderElection: Service {
     /// The delay between two terms, which keeps failing work from running in a tight loop.
-    private static let pause: Duration = .seconds(1)
+    private static let rejoinDelay: Duration = .seconds(1)
 
     private let name: String
     private let store: StoreClient
@@ -58,7 +58,7 @@ public struct LeaderElection: Service {
     ///   help: its kind is `invalid` or `refused`.
     public func run() async throws {
         try await cancelWhenGracefulShutdown {
-            repeat { try await serveTerm() } while await Attempts.wait(Self.pause)
+            repeat { try await serveTerm() } while await Attempts.wait(Self.rejoinDelay)
         }
     }
 

@@ -11,9 +11,9 @@ package struct AcceptList {
 
     /// Whether gzip is acceptable and has at least the weight of `identity` (RFC 9110, 12.5.3).
     package var prefersGzip: Bool {
-        let others = weight(of: "*") ?? 0
-        let gzip = weight(of: "gzip") ?? weight(of: "x-gzip") ?? others
-        return gzip > 0 && gzip >= weight(of: "identity") ?? others
+        let wildcardWeight = weight(of: "*") ?? 0
+        let gzip = weight(of: "gzip") ?? weight(of: "x-gzip") ?? wildcardWeight
+        return gzip > 0 && gzip >= weight(of: "identity") ?? wildcardWeight
     }
 
     /// The lowest weight given to the value, or `nil` if it is not listed. An invalid weight counts as 0.

@@ -46,10 +46,10 @@ package final class AuditedRequest {
     package private(set) var client = ""
     private var via: String?
     /// The outcome to record if the request succeeds.
-    private var success: AuditRecord.Outcome = .ok
+    private var successOutcome: AuditRecord.Outcome = .ok
     private var prefix: String?
     /// Whether a prefix delete has a cursor, and so may continue an earlier request. Any client can forge a cursor.
-    private var mayContinue: Bool = false
+    private var hasCursor: Bool = false
 
     /// `nil` for a request that is not audited.
     package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {
@@ -67,7 +67,7 @@ package final class AuditedRequest {
             fields.insert("name=\(Self.decoded(parts[1].utf8))", at: 0)
         } else {
             if path == "/keys", isSet("dry_run") { return nil }
-            mayContinue = path == "/keys" && parameters["cursor", default: ""] != ""
+            hasCursor = path == "/keys" && parameters["cursor", default: ""] != ""
             // A restore raises the version floor of every partition, starting with partition 0. Audit only that first
             // request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
@@ -75,10 +75,10 @@ package final class AuditedRequest {
             let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
             action = report ?? Self.actions[call] ?? call
             if action == "snapshot.restore" || action == "cluster.bootstrap" && parameters["from"] != nil {
-                success = .started
+                successOutcome = .started
             }
             if report != nil, let outcome = parameters["outcome"].flatMap(AuditRecord.Outcome.init) {
-                success = outcome
+                successOutcome = outcome
             }
         }
         target = fields.joined(separator: " ")
@@ -87,13 +87,15 @@ package final class AuditedRequest {
 
     /// Determines the client's address. With security enabled, only a cluster member may name a client other than
     /// itself.
-    func identify(_ request: RequestContext, over channel: any Channel, _ common: SharedServerState) async throws {
+    func identify(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState) async throws {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         guard let named = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
             !named.isEmpty, named.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
         else { return }
-        if let certificates = common.security.certificates, try await !common.gate.isMember(channel, certificates) {
+        if let certificates = serverState.security.certificates,
+            try await !serverState.gate.isMember(channel, certificates)
+        {
             return
         }
         (client, via) = (named, client)
@@ -101,24 +103,24 @@ package final class AuditedRequest {
 
     /// Runs the endpoint, and records the action unless it was rejected.
     func perform(
-        _ request: RequestContext, _ route: Route, _ common: SharedServerState, _ logger: Logger
+        _ request: RequestContext, _ route: Route, _ serverState: SharedServerState, _ logger: Logger
     ) async throws -> Response {
         func record(_ outcome: AuditRecord.Outcome) async {
-            let token = common.security.access == nil ? nil : request.grant.name
+            let token = serverState.security.access == nil ? nil : request.grant.name
             if action == "keys.delete_prefix" {
                 // Omit the port, which changes with each connection.
                 let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
-                let isKnown = common.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
-                if isKnown, mayContinue { return }
+                let isKnown = serverState.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
+                if isKnown, hasCursor { return }
             }
             if action.hasPrefix("snapshot.restore") { limitPrefix(to: request.grant) }
             let record = AuditTrail.log(
                 action, target: target, token: token, client: client, via: via, outcome: outcome, to: logger)
-            if await !common.deliverAudit(record) { common.security.audit.enqueue(record) }
+            if await !serverState.deliverAudit(record) { serverState.security.audit.enqueue(record) }
         }
         do {
             let response = try await route.respond(request)
-            if !isForwarded, !isRepetition, response.status.kind == .successful { await record(success) }
+            if !isForwarded, !isRepetition, response.status.kind == .successful { await record(successOutcome) }
             return response
         } catch {
             if let outcome = outcome(after: error) { await record(outcome) }

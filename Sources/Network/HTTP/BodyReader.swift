@@ -12,21 +12,21 @@ package final class BodyReader {
     var lease: MemoryLease?
     private let request: Request
     private let limits: HTTPServerLimits
-    private let started: ContinuousClock.Instant
+    private let startedAt: ContinuousClock.Instant
     private var iterator: RequestBody.AsyncIterator?
     private var isAtEnd: Bool
     private var length = 0
     private var collected: ByteBuffer?
     /// The declared `Content-Length` in bytes, or `nil` for a chunked body.
-    package let announcedLength: Int?
+    package let declaredLength: Int?
 
     init(_ request: Request, limits: HTTPServerLimits) {
         self.request = request
         self.limits = limits
-        started = .now
+        startedAt = .now
         let fields = request.head.headerFields
-        announcedLength = fields[.contentLength].flatMap { Int($0) }
-        isAtEnd = (announcedLength ?? 0) == 0 && !fields.contains(.transferEncoding)
+        declaredLength = fields[.contentLength].flatMap { Int($0) }
+        isAtEnd = (declaredLength ?? 0) == 0 && !fields.contains(.transferEncoding)
     }
 
     /// Whether the request has a body that was not read to its end.
@@ -36,10 +36,10 @@ package final class BodyReader {
     /// - Throws: 413 as soon as the body or its declared length exceeds `limit` bytes; 408 if it arrives too slowly;
     ///   400 if the connection closes before the body is complete; 503 if the server has no memory for it.
     package func collect(upTo limit: Int) async throws -> ByteBuffer {
-        if let announcedLength, announcedLength > limit {
+        if let declaredLength, declaredLength > limit {
             // Some clients read the response only after they have sent the whole body, so a moderately long body is
             // read and discarded.
-            if announcedLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
+            if declaredLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
             throw Problem.bodyTooLarge(limit: limit)
         }
         guard let body = try await gather(upTo: limit) else {
@@ -65,7 +65,7 @@ package final class BodyReader {
             guard try charge(body.readableBytes + part.readableBytes) else { return nil }
             body.writeBuffer(&part)
             let allowed = limits.bodyTimeout + .seconds(body.readableBytes >> 16)
-            guard ContinuousClock.now - started < allowed else { throw Problem.bodyTooSlow }
+            guard ContinuousClock.now - startedAt < allowed else { throw Problem.bodyTooSlow }
         }
         collected = body
         return body
@@ -100,7 +100,7 @@ package final class BodyReader {
         length += part?.readableBytes ?? 0
         if part == nil {
             isAtEnd = true
-            if let announcedLength, length < announcedLength { throw Problem.bodyCutOff }
+            if let declaredLength, length < declaredLength { throw Problem.bodyCutOff }
         }
         return part
     }

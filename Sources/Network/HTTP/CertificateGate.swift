@@ -36,12 +36,12 @@ package final class CertificateGate: Sendable {
         _ certificates: ClusterCertificates
     ) async throws -> Response? {
         guard let presented = try await Self.certificate(of: channel, certificates) else {
-            request.endsConnection = true
+            request.closesConnection = true
             throw Problem.forbidden("permission denied: the cluster's CA has changed; open a new connection")
         }
         let standing: Standing = await standing(of: presented, certificates)
         guard standing.permits(.apply) else {
-            request.endsConnection = true
+            request.closesConnection = true
             throw Problem.forbidden(
                 "permission denied: this certificate is older than the one with which \"\(request.grant.name)\" "
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
@@ -57,7 +57,7 @@ package final class CertificateGate: Sendable {
         case .allowed: return nil
         case .response(let response): return response
         case nil:
-            request.endsConnection = true
+            request.closesConnection = true
             throw Problem.forbidden(
                 "permission denied: the certificate belongs to \"\(request.grant.name)\", which is not in this "
                     + "server's cluster map; use a token")

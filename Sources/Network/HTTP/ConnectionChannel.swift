@@ -15,7 +15,7 @@ struct ConnectionChannel: ServerChildChannel {
     }
 
     let base: HTTP1Channel
-    let common: SharedServerState
+    let serverState: SharedServerState
     let fast: [FastRoute]
 
     /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. It is low enough
@@ -26,13 +26,13 @@ struct ConnectionChannel: ServerChildChannel {
     /// that it has accepted but not yet handled, and dropping a connection that no task serves would crash the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.closeOnExec()
-        common.shutdownState.socketOpened()
-        channel.closeFuture.whenComplete { [common] _ in common.shutdownState.socketClosed() }
-        if let certificates = common.security.certificates {
+        serverState.shutdownState.socketOpened()
+        channel.closeFuture.whenComplete { [serverState] _ in serverState.shutdownState.socketClosed() }
+        if let certificates = serverState.security.certificates {
             certificates.track(channel, isPeer: false)
             do {
                 let pipeline = channel.pipeline.syncOperations
-                try pipeline.addHandlers([EncryptionGuard(common), certificates.httpHandler()])
+                try pipeline.addHandlers([EncryptionGuard(serverState), certificates.httpHandler()])
             } catch {
                 return channel.eventLoop.makeFailedFuture(error)
             }
@@ -68,14 +68,15 @@ struct ConnectionChannel: ServerChildChannel {
             .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentLowWatermark)
         let pipeline = channel.pipeline.syncOperations
         let codec = try HTTPCodec(of: channel)
-        let connection = ConnectionGuard(common, encoder: codec.encoder)
+        let connection = ConnectionGuard(serverState, encoder: codec.encoder)
         try pipeline.addHandler(connection, position: .after(codec.parser.handler))
         try pipeline.addHandler(streams, position: .after(connection))
         if fast.isEmpty {
             try pipeline.addHandler(InboundBytesNotifier(connection), position: .before(codec.parser.handler))
         } else {
             try pipeline.addHandler(
-                FastPathHandler(fast, connection: connection, common: common), position: .before(codec.parser.handler))
+                FastPathHandler(fast, connection: connection, serverState: serverState),
+                position: .before(codec.parser.handler))
         }
     }
 }

@@ -19,7 +19,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The largest `Content-Length` that gets a `100 Continue`. A longer body is rejected before the client sends it.
     private static let maximumContinueLength = 256 << 20
     /// How long a closing connection waits for a client that reads nothing. Process shutdown waits for this.
-    private static let endingTimeout = Duration.seconds(5)
+    private static let closingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let shutdownGracePeriod = Duration.milliseconds(300)
     /// How long `dismiss` keeps discarding input, unless the client closes the connection first.
@@ -27,26 +27,26 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// How long a connection may stay unauthenticated when the server is near its connection limit.
     private static let tokenTimeout = TimeAmount.seconds(1)
 
-    private let common: SharedServerState
-    private var documents: DocumentEncoder
+    private let serverState: SharedServerState
+    private var documentEncoder: DocumentEncoder
     private var context: ChannelHandlerContext?
     /// The encoder's context. Complete responses are written as bytes and bypass the encoder.
     private var encoder: ChannelHandlerContext?
     /// The number of requests that have begun to arrive and whose responses are not completely written.
-    private var responsesOwed = 0
+    private var pendingResponses = 0
     private var isReceiving = false
     /// The problem to send after the responses to earlier requests. Once it is set, no more input is read.
-    private var refusal: Problem?
-    private var isRefused = false
+    private var pendingRejection: Problem?
+    private var hasSentRejection = false
     /// Whether the connection closes as soon as the pending output has been sent. No more input is read.
-    private(set) var isEnding = false
+    private(set) var isClosing = false
     /// Whether bytes have arrived since the last response, which means that a request has begun.
-    private var hasBegun = true
+    private var hasRequestBegun = true
     /// Whether the client uses HTTP/1.0, which has no chunked encoding, so closing the connection ends the body.
     private var isHTTP10Client = false
     /// Whether the connection closes after its next response, or soon if no request follows. Server shutdown sets this,
     /// for example.
-    private var isLast = false
+    private var closesAfterNextResponse = false
     /// Whether the head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
     /// When the client last sent or read data, or the server last wrote a response.
@@ -59,18 +59,18 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var tokenCheck: Scheduled<Void>?
     /// This connection's entry in the connection limit of read-only tokens. Set while the latest request came from such
     /// a token.
-    private var readerPlace: ConnectionLimit.Place?
+    private var readerPermit: ConnectionLimit.Permit?
 
-    init(_ common: SharedServerState, encoder: ChannelHandlerContext) {
-        self.common = common
+    init(_ serverState: SharedServerState, encoder: ChannelHandlerContext) {
+        self.serverState = serverState
         self.encoder = encoder
-        documents = DocumentEncoder(dates: common.dates)
+        documentEncoder = DocumentEncoder(dates: serverState.dates)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         checkIdle(after: idleLimit)
-        if common.security.access != nil { scheduleTokenCheck() }
+        if serverState.security.access != nil { scheduleTokenCheck() }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -78,7 +78,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         tokenCheck.take()?.cancel()
         self.context = nil
         encoder = nil
-        readerPlace = nil
+        readerPermit = nil
     }
 
     /// Counts the connection and its unread output against the sender's shares. Returns `false` if the sender has too
@@ -86,11 +86,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func assign(to grant: Grant) -> Bool {
         tokenCheck.take()?.cancel()
         let reader = grant.reader
-        guard reader != readerPlace?.reader else { return true }
-        readerPlace = nil
+        guard reader != readerPermit?.reader else { return true }
+        readerPermit = nil
         guard let reader else { return true }
-        readerPlace = common.readerConnections.takePlace(for: reader)
-        return readerPlace != nil
+        readerPermit = serverState.readerConnections.acquirePermit(for: reader)
+        return readerPermit != nil
     }
 
     // MARK: - Timeouts
@@ -99,10 +99,10 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// request, which fails if the server closes the connection at that moment. The limit is therefore longer between
     /// requests, so that the client usually closes first.
     private var idleLimit: TimeAmount {
-        let limit = common.limits.idleTimeout
-        if isEnding { return TimeAmount(min(limit, ConnectionGuard.endingTimeout)) }
-        let isAtRest = responsesOwed == 0 && !isReceiving && !hasBegun && unsent == 0
-        return TimeAmount(isAtRest ? max(limit, common.limits.keepAlive) : limit)
+        let limit = serverState.limits.idleTimeout
+        if isClosing { return TimeAmount(min(limit, ConnectionGuard.closingTimeout)) }
+        let isBetweenRequests = pendingResponses == 0 && !isReceiving && !hasRequestBegun && unsent == 0
+        return TimeAmount(isBetweenRequests ? max(limit, serverState.limits.keepAlive) : limit)
     }
 
     private func checkIdle(after wait: TimeAmount) {
@@ -120,16 +120,16 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if unsent != before { lastActivity = .now() }
         let limit = idleLimit
         let idle = NIODeadline.now() - lastActivity
-        if unsent == 0, !isEnding, responsesOwed > (isReceiving ? 1 : 0) {
+        if unsent == 0, !isClosing, pendingResponses > (isReceiving ? 1 : 0) {
             checkIdle(after: limit)
-        } else if idle >= limit, unsent == 0, responsesOwed == 0, !isReceiving, !isEnding {
+        } else if idle >= limit, unsent == 0, pendingResponses == 0, !isReceiving, !isClosing {
             dismiss(.idleTimeout, context)
         } else if idle >= limit {
             reportTruncatedBody(context)
             context.close(promise: nil)
         } else {
             // A request that begins during the wait has the shorter limit.
-            checkIdle(after: min(limit - idle, TimeAmount(common.limits.idleTimeout)))
+            checkIdle(after: min(limit - idle, TimeAmount(serverState.limits.idleTimeout)))
         }
     }
 
@@ -142,10 +142,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Closes an unauthenticated connection if the server is near its connection limit, so that such connections cannot
     /// lock out valid clients. A request that needs no token, such as a probe, still gets its response.
     private func checkToken() {
-        guard let context, !isEnding else { return }
-        let limit = common.limits.maximumConnections
+        guard let context, !isClosing else { return }
+        let limit = serverState.limits.maximumConnections
         let isSending = unsentBytes(context) > 0
-        guard common.shutdownState.openSockets >= limit - limit / 8, isSending || responsesOwed <= (isReceiving ? 1 : 0)
+        guard serverState.shutdownState.openSockets >= limit - limit / 8,
+            isSending || pendingResponses <= (isReceiving ? 1 : 0)
         else { return scheduleTokenCheck() }
         guard isSending || isReceiving else { return dismiss(.idleTimeout, context) }
         reportTruncatedBody(context)
@@ -163,18 +164,20 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isEnding, refusal == nil else { return }
+        guard !isClosing, pendingRejection == nil else { return }
         lastActivity = .now()
         var isHead = false
         switch unwrapInboundIn(data) {
         case .head(let head):
             guard head.hasValidHostField else { return reject(.malformedRequest) }
-            responsesOwed += 1
+            pendingResponses += 1
             isReceiving = true
             isHead = true
             isHTTP10Client = head.version == .http1_0
-            isLast = isLast || isHTTP10Client || !head.isKeepAlive || common.shutdownState.isShuttingDown
-            if responsesOwed == 1, head.headers.first(name: "expect")?.lowercased() == "100-continue",
+            closesAfterNextResponse =
+                closesAfterNextResponse || isHTTP10Client || !head.isKeepAlive
+                || serverState.shutdownState.isShuttingDown
+            if pendingResponses == 1, head.headers.first(name: "expect")?.lowercased() == "100-continue",
                 (head.headers.first(name: "content-length").flatMap { Int($0) } ?? 0)
                     <= ConnectionGuard.maximumContinueLength
             {
@@ -185,7 +188,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         case .end: isReceiving = false
         }
         context.fireChannelRead(data)
-        if isLast, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+        if closesAfterNextResponse, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
     /// Waits briefly for one more request from a recently active client, and dismisses the connection if none arrives.
@@ -194,7 +197,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         guard wait > .zero else { return dismiss(.shuttingDown, context) }
         context.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in
             // A request that arrives during the wait is the last one, and its response closes the connection.
-            guard let self, let context = self.context, !isEnding, responsesOwed == 0 else { return }
+            guard let self, let context = self.context, !isClosing, pendingResponses == 0 else { return }
             awaitFinalRequest(context)
         }
     }
@@ -203,10 +206,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// sent in advance and further input is discarded. The output is closed before the input, because a TCP reset could
     /// discard that response (RFC 9112, 9.6).
     private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
-        guard !isEnding, let encoder else { return }
-        isEnding = true
-        let id = common.requestIDs.make()
-        let bytes = common.bytes(of: problem.document(requestID: id), requestID: id, isHead: false, ends: true)
+        guard !isClosing, let encoder else { return }
+        isClosing = true
+        let id = serverState.requestIDs.make()
+        let bytes = serverState.bytes(
+            of: problem.document(requestID: id), requestID: id, isHead: false, shouldClose: true)
         encoder.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenSuccess { context.close(mode: .output, promise: nil) }
         idleCheck?.cancel()
         idleCheck = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionGuard.linger) { [weak self] in
@@ -216,16 +220,16 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Whether every request has had its response, and none was rejected.
-    var hasNoPendingResponses: Bool { responsesOwed == 0 && refusal == nil }
+    var hasNoPendingResponses: Bool { pendingResponses == 0 && pendingRejection == nil }
 
     /// Records a complete request that bypasses the parser. Its response goes through `send`.
     func noteRequestArrived(at time: NIODeadline) {
-        responsesOwed += 1
+        pendingResponses += 1
         lastActivity = time
     }
 
     /// Records that bytes of a request arrived, on either path.
-    func noteBytesArrived() { hasBegun = true }
+    func noteBytesArrived() { hasRequestBegun = true }
 
     /// Records that part of a fast-path request arrived.
     func noteActivity() {
@@ -237,14 +241,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private func reportTruncatedBody(_ context: ChannelHandlerContext) {
         guard isReceiving else { return }
         isReceiving = false
-        context.fireErrorCaught(RequestCutOff())
+        context.fireErrorCaught(RequestTruncated())
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ChannelShouldQuiesceEvent {
-            isLast = true
+            closesAfterNextResponse = true
             if hasPromisedKeepAlive { return }
-            return responsesOwed > 0 ? context.fireUserInboundEventTriggered(event) : awaitFinalRequest(context)
+            return pendingResponses > 0 ? context.fireUserInboundEventTriggered(event) : awaitFinalRequest(context)
         }
         if let event = event as? ChannelEvent, event == .inputClosed { reportTruncatedBody(context) }
         context.fireUserInboundEventTriggered(event)
@@ -256,27 +260,29 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard !isEnding, refusal == nil else { return }
+        guard !isClosing, pendingRejection == nil else { return }
         guard let error = error as? HTTPParserError, error != .invalidEOFState, !isReceiving else {
             // Requests that arrived completely before the client closed its side still get their responses.
-            let isOwedMore = responsesOwed > (isReceiving ? 1 : 0)
+            let hasOtherPendingResponses = pendingResponses > (isReceiving ? 1 : 0)
             reportTruncatedBody(context)
-            if !isOwedMore || !(error is HTTPParserError) { close(context: context, mode: .all, promise: nil) }
+            if !hasOtherPendingResponses || !(error is HTTPParserError) {
+                close(context: context, mode: .all, promise: nil)
+            }
             return
         }
         reject(error == .headerOverflow ? .headersTooLarge : .malformedRequest)
     }
 
     private func reject(_ problem: Problem) {
-        refusal = problem
-        if responsesOwed == 0 { sendRefusal() }
+        pendingRejection = problem
+        if pendingResponses == 0 { sendRejection() }
     }
 
-    private func sendRefusal() {
-        guard let problem = refusal, !isRefused, !isEnding else { return }
-        isRefused = true
-        let id = common.requestIDs.make()
-        send(problem.document(requestID: id), requestID: id, ends: true)
+    private func sendRejection() {
+        guard let problem = pendingRejection, !hasSentRejection, !isClosing else { return }
+        hasSentRejection = true
+        let id = serverState.requestIDs.make()
+        send(problem.document(requestID: id), requestID: id, shouldClose: true)
     }
 
     // MARK: - Outbound
@@ -284,7 +290,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         lastActivity = .now()
         switch unwrapOutboundIn(data) {
-        case .head(var head) where isLast:
+        case .head(var head) where closesAfterNextResponse:
             head.headers.replaceOrAdd(name: "connection", value: "close")
             if isHTTP10Client { head.version = .http1_0 }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
@@ -296,8 +302,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         case .end:
             context.write(data, promise: promise)
             responded()
-            if isLast, hasPromisedKeepAlive {
-                if responsesOwed == 0 {
+            if closesAfterNextResponse, hasPromisedKeepAlive {
+                if pendingResponses == 0 {
                     awaitFinalRequest(context)
                 } else {
                     context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
@@ -307,29 +313,30 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Writes a complete response, and then closes the connection if `ends` is set.
-    func send(_ document: Document, requestID: String, isHead: Bool = false, ends: Bool) {
+    /// Writes a complete response, and then closes the connection if `shouldClose` is set.
+    func send(_ document: Document, requestID: String, isHead: Bool = false, shouldClose: Bool) {
         guard let context, let encoder else { return }
-        let bytes: ByteBuffer = documents.encode(document, requestID: requestID, isHead: isHead, ends: ends)
+        let bytes: ByteBuffer = documentEncoder.encode(
+            document, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
         encoder.writeAndFlush(NIOAny(bytes), promise: charging(bytes.readableBytes, until: nil, context))
         lastActivity = .now()
         responded()
-        if ends { close(context: context, mode: .all, promise: nil) }
+        if shouldClose { close(context: context, mode: .all, promise: nil) }
     }
 
-    var takesChunks: Bool { !isHTTP10Client && !isEnding && context?.channel.isWritable == true }
+    var canWriteChunk: Bool { !isHTTP10Client && !isClosing && context?.channel.isWritable == true }
 
     /// Continues a chunked body whose head has been written.
     func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
 
     /// Like `send`, but writes the body in `BodyPieces`. The document's lease accounts for the body's memory.
     /// - Parameter completion: called after the last piece, unless the connection closes first.
-    func sendInPieces(_ document: Document, requestID: String, ends: Bool, completion: @escaping () -> Void) {
-        let head = common.bytes(of: document, requestID: requestID, isHead: true, ends: ends)
+    func sendInPieces(_ document: Document, requestID: String, shouldClose: Bool, completion: @escaping () -> Void) {
+        let head = serverState.bytes(of: document, requestID: requestID, isHead: true, shouldClose: shouldClose)
         encoder?.write(NIOAny(head), promise: nil)
         sendPiece(of: document, at: 0, isChunked: document.rest != nil) { [self] in
             responded()
-            if ends, let context { close(context: context, mode: .all, promise: nil) }
+            if shouldClose, let context { close(context: context, mode: .all, promise: nil) }
             completion()
         }
     }
@@ -360,7 +367,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
         guard bytes > MemoryBudget.exemptBytes else { return promise }
-        let lease = MemoryLease(common.responses, reader: readerPlace?.reader)
+        let lease = MemoryLease(serverState.responses, reader: readerPermit?.reader)
         lease.settle(at: bytes)
         let written = promise ?? context.eventLoop.makePromise(of: Void.self)
         written.futureResult.whenComplete { _ in lease.settle(at: 0) }
@@ -368,16 +375,16 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func responded() {
-        responsesOwed = max(0, responsesOwed - 1)
-        guard responsesOwed == 0 else { return }
-        hasBegun = false
-        if refusal != nil { sendRefusal() }
+        pendingResponses = max(0, pendingResponses - 1)
+        guard pendingResponses == 0 else { return }
+        hasRequestBegun = false
+        if pendingRejection != nil { sendRejection() }
     }
 
     /// Closes the connection, or only its output, once all written bytes have been sent or the client stops reading
     /// them. A caller may therefore write a response and close immediately.
     func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
-        if mode == .all { isEnding = true }
+        if mode == .all { isClosing = true }
         guard mode != .input, let encoder, unsentBytes(context) > 0 else {
             return context.close(mode: mode, promise: promise)
         }
@@ -390,13 +397,13 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 }
 
 /// The connection closed or failed in the middle of a request.
-private struct RequestCutOff: Error {}
+private struct RequestTruncated: Error {}
 
 extension HTTPRequestHead {
     /// Whether there is exactly one `Host` field, which only HTTP/1.0 may omit.
     fileprivate var hasValidHostField: Bool {
         var count = 0
-        for (name, _) in headers where name.isField("host") { count += 1 }
+        for (name, _) in headers where name.equalsIgnoringCase("host") { count += 1 }
         return count == 1 || (count == 0 && version.major == 1 && version.minor == 0)
     }
 }

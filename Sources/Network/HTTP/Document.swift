@@ -77,7 +77,7 @@ package struct Document: Sendable {
     /// Appends the whole response in its wire format, including `lines`, the header lines that every response has.
     /// Header names and values must not contain line breaks, and this is not checked. `HTTPField`, node names and valid
     /// request IDs cannot contain any.
-    func write(to bytes: inout ByteSink, lines: [UInt8], requestID: String, isHead: Bool, ends: Bool) {
+    func write(to bytes: inout ByteSink, lines: [UInt8], requestID: String, isHead: Bool, shouldClose: Bool) {
         writeStatus(to: &bytes)
         if let version {
             bytes.append("ETag: \"")
@@ -103,7 +103,7 @@ package struct Document: Sendable {
             bytes.append(decimal: UInt64(body.count))
             bytes.append("\r\n")
         }
-        if ends { bytes.append("Connection: close\r\n") }
+        if shouldClose { bytes.append("Connection: close\r\n") }
         bytes.append(lines)
         Self.write("X-Request-Id: ", requestID, to: &bytes)
         bytes.append("\r\n")

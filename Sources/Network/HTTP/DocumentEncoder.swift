@@ -14,10 +14,10 @@ struct DocumentEncoder {
     init(dates: DateField) { self.dates = dates }
 
     /// The complete response in its wire format, with the fields that every response has.
-    mutating func encode(_ document: Document, requestID: String, isHead: Bool, ends: Bool) -> ByteBuffer {
+    mutating func encode(_ document: Document, requestID: String, isHead: Bool, shouldClose: Bool) -> ByteBuffer {
         let expected: Int = Self.headBytes + (isHead ? 0 : document.body.count)
         sink.removeAll(reserving: expected)
-        document.write(to: &sink, lines: dates.lines, requestID: requestID, isHead: isHead, ends: ends)
+        document.write(to: &sink, lines: dates.lines, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
         // If the channel has not sent the previous response yet, this allocates new memory.
         buffer.clear(minimumCapacity: sink.count)
         sink.withBytes { _ = buffer.writeBytes($0) }

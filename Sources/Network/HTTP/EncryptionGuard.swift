@@ -10,22 +10,22 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
     /// Every TLS handshake begins with this byte (RFC 8446, 5.1), and no HTTP request does.
     private static let handshake: UInt8 = 22
 
-    private let common: SharedServerState
-    private var isRefused = false
+    private let serverState: SharedServerState
+    private var hasSentRejection = false
 
-    init(_ common: SharedServerState) { self.common = common }
+    init(_ serverState: SharedServerState) { self.serverState = serverState }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
-        guard !isRefused, let first = bytes.readableBytesView.first else { return }
+        guard !hasSentRejection, let first = bytes.readableBytesView.first else { return }
         guard first != EncryptionGuard.handshake else {
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(self, promise: nil)
         }
-        isRefused = true
-        let id = common.requestIDs.make()
-        let response = common.bytes(
-            of: Problem.encryptionRequired.document(requestID: id), requestID: id, isHead: false, ends: true)
+        hasSentRejection = true
+        let id = serverState.requestIDs.make()
+        let response = serverState.bytes(
+            of: Problem.encryptionRequired.document(requestID: id), requestID: id, isHead: false, shouldClose: true)
         context.writeAndFlush(wrapOutboundOut(response)).assumeIsolated().whenComplete { _ in
             context.close(promise: nil)
         }

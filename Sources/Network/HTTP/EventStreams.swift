@@ -15,7 +15,7 @@ package final class EventStreams: Sendable {
         let isStillGranted: @Sendable () -> Bool
 
         /// A client on a server that requires no tokens.
-        package static let anybody = Client(grant: .everything, isStillGranted: { true })
+        package static let unauthenticated = Client(grant: .everything, isStillGranted: { true })
     }
 
     private let limit: StreamLimit
@@ -29,21 +29,21 @@ package final class EventStreams: Sendable {
     package func end() { isEnding.store(true, ordering: .relaxed) }
 
     /// Whether the stream must end. Every stream's writer checks this at least twice a second.
-    package var isOver: Bool { isEnding.load(ordering: .relaxed) || Task.isCancelled }
+    package var shouldEnd: Bool { isEnding.load(ordering: .relaxed) || Task.isCancelled }
 
     /// Creates a streaming response, which `body` writes until it returns or the client's token is revoked.
     /// - Throws: 503 if too many streams are open.
     package func stream(
         for client: Client, _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) throws(Problem) -> Response {
-        let place: StreamLimit.Place
+        let permit: StreamLimit.Permit
         do {
-            place = try limit.takePlace(for: client.grant)
+            permit = try limit.acquirePermit(for: client.grant)
         } catch {
             throw .serviceUnavailable("too_many_streams", error.message)
         }
         return EventStreams.response { writer in
-            defer { withExtendedLifetime(place) {} }
+            defer { withExtendedLifetime(permit) {} }
             var granted: any ResponseBodyWriter = GrantedWriter(base: writer, isStillGranted: client.isStillGranted)
             do { try await body(&granted) } catch is TokenRevoked {}
         }

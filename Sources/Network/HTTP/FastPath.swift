@@ -7,7 +7,7 @@ package protocol FastPath: Sendable {
     var maximumBodyLength: Int { get }
 
     /// Whether the fast path handles this request. The general path handles the route's other requests.
-    func takes(_ head: RequestHead) -> Bool
+    func handles(_ head: RequestHead) -> Bool
 
     /// Responds to an accepted request. `completion` is called once, on any thread, possibly before this returns.
     func respond(

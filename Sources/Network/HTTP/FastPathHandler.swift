@@ -23,30 +23,30 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         case receiving(RequestHead)
         case responding(isHead: Bool)
         /// A request is being forwarded to the general path, and this many of its bytes remain.
-        case passing(Int)
+        case forwarding(Int)
         case general
     }
 
     /// The maximum length of a request head in bytes. Longer heads go to the parser, which has its own limits.
-    private static let longestHead = 8 << 10
+    private static let maximumHeadLength = 8 << 10
 
     private let routes: [FastRoute]
     /// The route of the request in progress.
     private var current: FastRoute?
     private let connection: ConnectionGuard
-    private let common: SharedServerState
+    private let serverState: SharedServerState
     private var state = State.open
     /// Unprocessed bytes: the beginning of a request, or requests that wait for an earlier response.
     private var received = ByteBuffer()
     /// The memory reservation for a large request body, held until the response is ready.
     private var bodyLease: MemoryLease?
-    private var started = NIODeadline.now()
+    private var startedAt = NIODeadline.now()
     private var isAdvancing = false
-    private var hasPassedOn = false
-    private var isReadHeld = false
-    private var endsWhenResponded = false
+    private var hasForwarded = false
+    private var isReadDeferred = false
+    private var closesAfterResponse = false
     /// Whether the client has closed its side. The general path is notified once no responses are pending here.
-    private var isInputEnded = false
+    private var isInputClosed = false
     /// The last accepted `Host` value, cached because the next request usually repeats it.
     private var acceptedHost: String?
     private var context: ChannelHandlerContext?
@@ -58,10 +58,10 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var completion: @Sendable (Document) -> Void = { _ in }
 
     /// - Parameter routes: the routes that have a fast path, the most frequently used first.
-    init(_ routes: [FastRoute], connection: ConnectionGuard, common: SharedServerState) {
+    init(_ routes: [FastRoute], connection: ConnectionGuard, serverState: SharedServerState) {
         self.routes = routes
         self.connection = connection
-        self.common = common
+        self.serverState = serverState
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -87,7 +87,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !connection.isEnding else { return }
+        guard !connection.isClosing else { return }
         connection.noteBytesArrived()
         var bytes = unwrapInboundIn(data)
         if received.readableBytes == 0 {
@@ -104,10 +104,10 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func advance(_ context: ChannelHandlerContext) {
         guard !isAdvancing else { return }
         isAdvancing = true
-        while !connection.isEnding, step(context) {}
+        while !connection.isClosing, step(context) {}
         isAdvancing = false
         // An idle connection keeps no receive buffer.
-        if connection.isEnding || received.readableBytes == 0 { received = ByteBuffer() }
+        if connection.isClosing || received.readableBytes == 0 { received = ByteBuffer() }
     }
 
     /// Advances the state machine by one step. Returns `false` if processing must wait for another event.
@@ -118,25 +118,25 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             return begin(context)
         case .receiving(let head):
             connection.noteActivity()
-            guard connection.lastActivity - started <= TimeAmount(common.limits.bodyTimeout) else {
+            guard connection.lastActivity - startedAt <= TimeAmount(serverState.limits.bodyTimeout) else {
                 rejectSlowBody(head)
                 return false
             }
             guard let body = received.readSlice(length: head.contentLength) else { return false }
             respond(head, body, at: connection.lastActivity, context)
             return true
-        case .passing(let rest):
+        case .forwarding(let rest):
             guard received.readableBytes > 0,
                 let part = received.readSlice(length: min(rest, received.readableBytes))
             else { return false }
-            state = rest == part.readableBytes ? .open : .passing(rest - part.readableBytes)
-            passOn(part, context)
+            state = rest == part.readableBytes ? .open : .forwarding(rest - part.readableBytes)
+            forwardToParser(part, context)
             return true
         case .general:
             guard received.readableBytes > 0 else { return false }
             let all = received
             received = ByteBuffer()
-            passOn(all, context)
+            forwardToParser(all, context)
             return true
         case .responding: return false
         }
@@ -144,53 +144,55 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func begin(_ context: ChannelHandlerContext) -> Bool {
         var whole: RequestHead.Found?
-        do throws(RequestHead.Unclear) {
-            let limits = common.limits
-            let longest = min(Self.longestHead, limits.maximumHeaderFieldLength)
+        do throws(RequestHead.NeedsGeneralParser) {
+            let limits = serverState.limits
+            let lengthLimit = min(Self.maximumHeadLength, limits.maximumHeaderFieldLength)
             whole = try RequestHead.find(in: received, maximumFields: limits.maximumHeaderCount)
-            guard whole?.length ?? received.readableBytes <= longest else { throw RequestHead.Unclear() }
+            guard whole?.length ?? received.readableBytes <= lengthLimit else { throw RequestHead.NeedsGeneralParser() }
         } catch {
             state = .general
             return true
         }
         guard var found = whole.take() else { return false }
         guard found.isPlain, connection.hasNoPendingResponses,
-            found.head.clusterID.map({ common.cluster.recognizes($0) }) ?? true,
-            let fast = routes.first(where: { $0.route.takes(found.head.path) }),
-            found.head.contentLength <= fast.path.maximumBodyLength, fast.path.takes(found.head),
-            fast.route.honours(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
+            found.head.clusterID.map({ serverState.cluster.recognizes($0) }) ?? true,
+            let fast = routes.first(where: { $0.route.handles(found.head.path) }),
+            found.head.contentLength <= fast.path.maximumBodyLength, fast.path.handles(found.head),
+            fast.route.supportsInputs(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
         else {
             // Bytes that follow a client's last request are left for the parser to reject.
-            state = found.head.ends ? .general : .passing(found.length + found.head.contentLength)
+            state = found.head.shouldClose ? .general : .forwarding(found.length + found.head.contentLength)
             return true
         }
         current = fast
         received.moveReaderIndex(forwardBy: found.length)
-        started = .now()
+        startedAt = .now()
         guard let body = received.readSlice(length: found.head.contentLength) else {
             state = .receiving(found.head)
             return true
         }
-        respond(found.head, body, at: started, context)
+        respond(found.head, body, at: startedAt, context)
         return true
     }
 
-    private func passOn(_ part: ByteBuffer, _ context: ChannelHandlerContext) {
-        hasPassedOn = true
+    private func forwardToParser(_ part: ByteBuffer, _ context: ChannelHandlerContext) {
+        hasForwarded = true
         context.fireChannelRead(wrapInboundOut(part))
     }
 
     private func isAccepted(_ host: String?) -> Bool {
         guard let host else { return false }
         if host == acceptedHost { return true }
-        guard common.hosts.accepts(host) else { return false }
+        guard serverState.hosts.accepts(host) else { return false }
         acceptedHost = host
         return true
     }
 
     /// Whether the sender's token permits the request. If not, the general path responds.
     private func isAdmitted(_ head: inout RequestHead, _ route: Route) -> Bool {
-        guard let grant = common.security.admit(head, route.access), connection.assign(to: grant) else { return false }
+        guard let grant = serverState.security.admit(head, route.access), connection.assign(to: grant) else {
+            return false
+        }
         head.grant = grant
         return true
     }
@@ -200,10 +202,10 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     ) {
         state = .responding(isHead: head.method == .head)
         connection.noteRequestArrived(at: time)
-        if head.ends { endsWhenResponded = true }
-        requestID = head.requestID ?? common.requestIDs.make()
+        if head.shouldClose { closesAfterResponse = true }
+        requestID = head.requestID ?? serverState.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
-            bodyLease = MemoryLease(common.bodies, reader: head.grant.reader)
+            bodyLease = MemoryLease(serverState.bodies, reader: head.grant.reader)
             guard bodyLease?.reserve(cost) == true else {
                 return finish(Problem.bodiesFull.document(requestID: requestID))
             }
@@ -213,21 +215,21 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func rejectSlowBody(_ head: RequestHead) {
         state = .responding(isHead: head.method == .head)
-        endsWhenResponded = true
-        requestID = head.requestID ?? common.requestIDs.make()
+        closesAfterResponse = true
+        requestID = head.requestID ?? serverState.requestIDs.make()
         finish(Problem.bodyTooSlow.document(requestID: requestID))
     }
 
     /// Notifies the later handlers only if the read delivered data to them.
     func channelReadComplete(context: ChannelHandlerContext) {
-        if exchange(&hasPassedOn, with: false) { return context.fireChannelReadComplete() }
+        if exchange(&hasForwarded, with: false) { return context.fireChannelReadComplete() }
         // The later handlers are idle, so they have no reason to delay the next read. Requesting it here keeps the
         // channel from passing its own read request through all of them.
         if case .responding = state, received.readableBytes == 0 { context.read() }
     }
 
     func read(context: ChannelHandlerContext) {
-        if isBusy, received.readableBytes > 0 { isReadHeld = true } else { context.read() }
+        if isBusy, received.readableBytes > 0 { isReadDeferred = true } else { context.read() }
     }
 
     // MARK: - Outbound
@@ -236,23 +238,27 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         bodyLease = nil
         guard case .responding(let isHead) = state, channel?.isActive == true else { return }
         // No other request begins while the response is being written. The channel may close during the write.
-        let (ends, status) = (endsWhenResponded || common.shutdownState.isShuttingDown, document.status.code)
+        let (shouldClose, status) = (
+            closesAfterResponse || serverState.shutdownState.isShuttingDown, document.status.code
+        )
         guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
-            return connection.sendInPieces(document, requestID: requestID, ends: ends) { [self] in
+            return connection.sendInPieces(document, requestID: requestID, shouldClose: shouldClose) { [self] in
                 // Server shutdown may have begun after the head was sent.
-                if endsWhenResponded, !ends { context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+                if closesAfterResponse, !shouldClose {
+                    context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+                }
                 didSend(status: status)
             }
         }
-        connection.send(document, requestID: requestID, isHead: isHead, ends: ends)
+        connection.send(document, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
         didSend(status: status)
     }
 
     private func didSend(status: Int) {
         if case .responding = state { state = .open }
-        common.metrics.count(
+        serverState.metrics.count(
             label: current?.label ?? 0, status: status,
-            microseconds: UInt64((connection.lastActivity - started).nanoseconds / 1_000))
+            microseconds: UInt64((connection.lastActivity - startedAt).nanoseconds / 1_000))
         if !isAdvancing, let context { resume(context) }
     }
 
@@ -264,17 +270,17 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Resumes processing the buffered bytes.
     private func resume(_ context: ChannelHandlerContext) {
         advance(context)
-        if hasPassedOn {
-            hasPassedOn = false
+        if hasForwarded {
+            hasForwarded = false
             context.fireChannelReadComplete()
         }
         guard !isBusy else { return }
-        if isReadHeld {
-            isReadHeld = false
+        if isReadDeferred {
+            isReadDeferred = false
             context.read()
         }
-        if isInputEnded {
-            isInputEnded = false
+        if isInputClosed {
+            isInputClosed = false
             context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         }
     }
@@ -284,19 +290,19 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         switch state {
         case .responding: true
         case .open: received.readableBytes > 0 && channel?.isWritable == false
-        case .receiving, .passing, .general: false
+        case .receiving, .forwarding, .general: false
         }
     }
 
     // MARK: - Closing
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if event is ChannelShouldQuiesceEvent { endsWhenResponded = true }
+        if event is ChannelShouldQuiesceEvent { closesAfterResponse = true }
         switch (event, state) {
         case (is ChannelShouldQuiesceEvent, .receiving), (is ChannelShouldQuiesceEvent, .responding):
             break
         case (let event as ChannelEvent, _) where event == .inputClosed && isBusy:
-            isInputEnded = true
+            isInputClosed = true
         default:
             context.fireUserInboundEventTriggered(event)
         }

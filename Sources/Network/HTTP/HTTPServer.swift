@@ -14,7 +14,7 @@ package struct HTTPServer: Service {
     private let host: String
     private let port: Int
     private let routes: Routes
-    private let common: SharedServerState
+    private let serverState: SharedServerState
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
     private let onBound: @Sendable (Int) async -> Void
@@ -39,7 +39,7 @@ package struct HTTPServer: Service {
         self.routes = routes
         let responses = responses ?? MemoryBudget(limit: limits.maximumResponseBytes)
         let bodies = MemoryBudget(limit: limits.maximumRequestBytes)
-        common = SharedServerState(
+        serverState = SharedServerState(
             limits: limits, hosts: hosts,
             metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
             security: security, responses: responses, bodies: bodies, cluster: ClusterGuard(clusterID),
@@ -69,24 +69,24 @@ package struct HTTPServer: Service {
         let builder = HTTPServerBuilder { responder in
             let base = HTTP1Channel(responder: responder, configuration: channelConfiguration)
             try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
-            return ConnectionChannel(base: base, common: common, fast: routes.fast)
+            return ConnectionChannel(base: base, serverState: serverState, fast: routes.fast)
         }
         let service = try builder.buildServer(
             configuration: ServerConfiguration(
                 address: .hostname(host, port: port), backlog: 1_024,
                 availableConnectionsDelegate: MaximumAvailableConnections(
-                    common.limits.maximumConnections, logger: quiet)),
+                    serverState.limits.maximumConnections, logger: quiet)),
             eventLoopGroup: eventLoopGroup, logger: quiet,
             responder: { request, writer, channel in try await handle(request, writer, channel) },
             onServerRunning: { channel in
                 channel.eventLoop.execute { channel.closeOnExec() }
-                ListenBacklog.take(whenCloses: channel, common)
+                ListenBacklog.take(whenCloses: channel, serverState)
                 await onBound(channel.localAddress?.port ?? port)
             })
         onCreation(service as AnyObject)
         do {
             try await service.run()
-            await common.shutdownState.awaitSockets()
+            await serverState.shutdownState.awaitSockets()
         } catch let error as IOError {
             throw HTTPServerError(host: host, port: port, errno: error.errnoCode)
         }
@@ -94,10 +94,10 @@ package struct HTTPServer: Service {
 
     /// Makes every response close its connection. Call it some time before graceful shutdown, while requests are still
     /// accepted.
-    package func windDown() { common.shutdownState.begin() }
+    package func windDown() { serverState.shutdownState.begin() }
 
     private var channelConfiguration: HTTP1Channel.Configuration {
-        let limits = common.limits
+        let limits = serverState.limits
         return HTTP1Channel.Configuration(
             httpDecoderConfiguration: .init(
                 maxHeaderFieldSize: limits.maximumHeaderFieldLength, maxHeaderListSize: limits.maximumHeadersLength,
@@ -106,18 +106,19 @@ package struct HTTPServer: Service {
 
     private func handle(_ raw: Request, _ writer: consuming ResponseWriter, _ channel: any Channel) async throws {
         let started = NIODeadline.now()
-        let given = raw.head.headerFields[.requestID]
-        let id = given.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? common.requestIDs.make()
-        var request = RequestContext(raw, id: id, over: channel, common: common)
+        let clientRequestID = raw.head.headerFields[.requestID]
+        let id = clientRequestID.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? serverState.requestIDs.make()
+        var request = RequestContext(raw, id: id, over: channel, serverState: serverState)
         let (route, label) = routes.find(request.path)
         var response = await respond(&request, route, channel)
-        common.complete(&response.headers, requestID: id)
+        serverState.complete(&response.headers, requestID: id)
         // The rest of a body that is too long or too slow is not read.
-        let ends = request.body.hasMore && (response.status == .contentTooLarge || response.status == .requestTimeout)
-        if ends || request.endsConnection { response.headers.append(.connectionClose) }
-        let isBare = request.method == .head || response.status == .notModified || response.status == .noContent
+        let shouldClose =
+            request.body.hasMore && (response.status == .contentTooLarge || response.status == .requestTimeout)
+        if shouldClose || request.closesConnection { response.headers.append(.connectionClose) }
+        let omitsBody = request.method == .head || response.status == .notModified || response.status == .noContent
         do {
-            try await writer.write(response: response.head, body: isBare ? ResponseBody() : response.body)
+            try await writer.write(response: response.head, body: omitsBody ? ResponseBody() : response.body)
         } catch {
             // An incomplete response must close the connection. The original error is replaced because it may concern
             // another connection, such as one to a node.
@@ -125,34 +126,37 @@ package struct HTTPServer: Service {
         }
         // The connection now accounts for the bytes that the client has not read.
         request.lease.settle(at: 0)
-        common.metrics.count(
+        serverState.metrics.count(
             label: label, status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
         if request.body.hasMore {
             let isReusable = try await request.body.discardRest()
-            if ends || !isReusable { throw ConnectionEnd() }
+            if shouldClose || !isReusable { throw ConnectionEnd() }
         }
-        if request.endsConnection { throw ConnectionEnd() }
+        if request.closesConnection { throw ConnectionEnd() }
     }
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
             // Check the cluster ID first, because the client would assume that any other rejection came from its own
             // cluster.
-            try await common.cluster.check(request.headers[.kvClusterID])
-            try OriginGuard.check(request, common.hosts)
+            try await serverState.cluster.check(request.headers[.kvClusterID])
+            try OriginGuard.check(request, serverState.hosts)
             try request.requirePlainBody()
-            request.admit(try await common.security.admit(request, route.access, over: channel), to: route, common)
-            if let certificates = common.security.certificates, request.grant.isProcess,
-                let response = try await common.gate.check(&request, route.access, over: channel, certificates)
+            request.admit(
+                try await serverState.security.admit(request, route.access, over: channel), to: route, serverState)
+            if let certificates = serverState.security.certificates, request.grant.isProcess,
+                let response = try await serverState.gate.check(&request, route.access, over: channel, certificates)
             {
                 return response
             }
-            if common.security.access != nil, route.access != .nothing, try await !assign(channel, to: request.grant) {
-                request.endsConnection = true
+            if serverState.security.access != nil, route.access != .nothing,
+                try await !assign(channel, to: request.grant)
+            {
+                request.closesConnection = true
                 throw Problem.tooManyConnections
             }
-            if let access = common.security.access, let field = request.headers[.authorization] {
+            if let access = serverState.security.access, let field = request.headers[.authorization] {
                 request.isStillGranted = { [grant = request.grant] in
                     access.isStillValid(authorization: field, grant)
                 }
@@ -183,9 +187,9 @@ package struct HTTPServer: Service {
         guard let audit = AuditedRequest(request.method, path: request.path, query: request.query) else {
             return try await route.respond(request)
         }
-        try await audit.identify(request, over: channel, common)
+        try await audit.identify(request, over: channel, serverState)
         request.audit = audit
-        return try await audit.perform(request, route, common, logger)
+        return try await audit.perform(request, route, serverState, logger)
     }
 
     private func assign(_ channel: any Channel, to grant: Grant) async throws -> Bool {

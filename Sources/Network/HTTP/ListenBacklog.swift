@@ -15,17 +15,17 @@ enum ListenBacklog {
     private static let noSignal = CInt(MSG_NOSIGNAL)
 
     /// Keeps the listening socket open after its channel closes, until the clients in its backlog have been handled.
-    static func take(whenCloses channel: any Channel, _ common: SharedServerState) {
+    static func take(whenCloses channel: any Channel, _ serverState: SharedServerState) {
         let copy = channel.eventLoop.submit {
             try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
                 fcntl($0, F_DUPFD_CLOEXEC, 0)
             }
         }
-        common.shutdownState.socketOpened()
+        serverState.shutdownState.socketOpened()
         channel.closeFuture.and(copy).whenComplete { result in
             queue.async {
-                if case .success((_, let socket?)) = result, socket >= 0 { respond(socket, common) }
-                common.shutdownState.socketClosed()
+                if case .success((_, let socket?)) = result, socket >= 0 { respond(socket, serverState) }
+                serverState.shutdownState.socketClosed()
             }
         }
     }
@@ -38,7 +38,7 @@ enum ListenBacklog {
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
     }
 
-    private static func respond(_ listener: CInt, _ common: SharedServerState) {
+    private static func respond(_ listener: CInt, _ serverState: SharedServerState) {
         if rejectNewConnections(listener) { usleep(handshakeMicroseconds) }
         var clients: [CInt] = []
         while true {
@@ -52,18 +52,18 @@ enum ListenBacklog {
         }
         close(listener)
         // With TLS, nothing can be sent before the handshake.
-        if common.security.certificates == nil {
-            let id = common.requestIDs.make()
+        if serverState.security.certificates == nil {
+            let id = serverState.requestIDs.make()
             let document = Problem.shuttingDown.document(requestID: id)
-            let bytes = common.bytes(of: document, requestID: id, isHead: false, ends: true)
-            let told = clients.filter { tell($0, Array(bytes.readableBytesView)) }
+            let bytes = serverState.bytes(of: document, requestID: id, isHead: false, shouldClose: true)
+            let notified = clients.filter { sendAndHalfClose($0, Array(bytes.readableBytesView)) }
             let deadline = NIODeadline.now() + timeout
-            for client in told { drain(client, until: deadline) }
+            for client in notified { drain(client, until: deadline) }
         }
         for client in clients { close(client) }
     }
 
-    private static func tell(_ client: CInt, _ bytes: [UInt8]) -> Bool {
+    private static func sendAndHalfClose(_ client: CInt, _ bytes: [UInt8]) -> Bool {
         send(client, bytes, bytes.count, noSignal | CInt(MSG_DONTWAIT)) == bytes.count
             && shutdown(client, CInt(SHUT_WR)) == 0
     }

@@ -38,15 +38,15 @@ package struct RequestContext {
     package internal(set) var audit: AuditedRequest?
 
     /// Whether the connection closes after the response.
-    var endsConnection = false
+    var closesConnection = false
 
-    init(_ request: Request, id: String, over channel: any Channel, common: SharedServerState) {
+    init(_ request: Request, id: String, over channel: any Channel, serverState: SharedServerState) {
         self.channel = channel
         method = request.head.method
         headers = request.head.headerFields
         host = request.head.authority
-        metrics = common.metrics
-        lease = MemoryLease(common.responses)
+        metrics = serverState.metrics
+        lease = MemoryLease(serverState.responses)
         self.id = id
         let target = RequestContext.originForm(request.head.path ?? "")
         if let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {
@@ -56,15 +56,16 @@ package struct RequestContext {
             path = target
             query = nil
         }
-        body = BodyReader(request, limits: common.limits)
+        body = BodyReader(request, limits: serverState.limits)
     }
 
     /// Records the sender, and charges the body and the response to the sender's shares of the memory budgets.
-    mutating func admit(_ grant: Grant, to route: Route, _ common: SharedServerState) {
+    mutating func admit(_ grant: Grant, to route: Route, _ serverState: SharedServerState) {
         self.grant = grant
-        if let reader = grant.reader { lease = MemoryLease(common.responses, reader: reader) }
+        if let reader = grant.reader { lease = MemoryLease(serverState.responses, reader: reader) }
         guard body.hasMore else { return }
-        body.lease = MemoryLease(route.access == .process ? common.processBodies : common.bodies, reader: grant.reader)
+        body.lease = MemoryLease(
+            route.access == .process ? serverState.processBodies : serverState.bodies, reader: grant.reader)
     }
 
     /// The media type of the body in lower case without its parameters; `nil` when the request names none.

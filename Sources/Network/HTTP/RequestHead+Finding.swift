@@ -17,13 +17,13 @@ extension RequestHead {
     }
 
     /// Thrown when the general parser must decide whether the bytes are a request, and where the request ends.
-    struct Unclear: Error {}
+    struct NeedsGeneralParser: Error {}
 
     /// Parses the head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
-    /// - Throws: `Unclear` for syntax that this parser does not accept, or for more than `maximumFields` fields, which
-    ///   the general parser then rejects.
-    static func find(in buffer: ByteBuffer, maximumFields: Int) throws(Unclear) -> Found? {
-        try buffer.withUnsafeReadableBytes { bytes throws(Unclear) in
+    /// - Throws: `NeedsGeneralParser` for syntax that this parser does not accept, or for more than `maximumFields`
+    ///   fields, which the general parser then rejects.
+    static func find(in buffer: ByteBuffer, maximumFields: Int) throws(NeedsGeneralParser) -> Found? {
+        try buffer.withUnsafeReadableBytes { bytes throws(NeedsGeneralParser) in
             var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
             return try reader.read()
         }
@@ -42,12 +42,12 @@ private struct HeadReader {
         self.fieldsLeft = fieldsLeft
     }
 
-    mutating func read() throws(RequestHead.Unclear) -> RequestHead.Found? {
+    mutating func read() throws(RequestHead.NeedsGeneralParser) -> RequestHead.Found? {
         var start: RequestHead? = try requestLine()
         guard var head = start.take() else { return nil }
         while let line = try line() {
             if line.isEmpty {
-                guard head.host != nil else { throw RequestHead.Unclear() }
+                guard head.host != nil else { throw RequestHead.NeedsGeneralParser() }
                 if let id = head.requestID, !RequestIDs.isValid(id) { head.requestID = nil }
                 // Leave possible HTML form posts to the general path, which rejects them.
                 if head.method == .post, head.contentType ?? "application/json" != "application/json" {
@@ -56,20 +56,20 @@ private struct HeadReader {
                 return RequestHead.Found(head: head, length: next, isPlain: isPlain)
             }
             fieldsLeft -= 1
-            guard fieldsLeft >= 0 else { throw RequestHead.Unclear() }
+            guard fieldsLeft >= 0 else { throw RequestHead.NeedsGeneralParser() }
             try field(line, &head)
         }
         return nil
     }
 
     /// The next line without its terminator, or `nil` while it is incomplete.
-    private mutating func line() throws(RequestHead.Unclear) -> Range<Int>? {
+    private mutating func line() throws(RequestHead.NeedsGeneralParser) -> Range<Int>? {
         let start = next
         var end = start
         while end < bytes.count {
             if bytes.count - end >= 8 {
                 let text = EightBytes(bytes, at: end)
-                if text.below(0x20) | text.deleteOrHigh == 0 {
+                if text.below(0x20) | text.delOrNonASCII == 0 {
                     end += 8
                     continue
                 }
@@ -77,39 +77,42 @@ private struct HeadReader {
             let byte = bytes[end]
             if byte < 0x20 || byte >= 0x7F {
                 if byte == UInt8(ascii: "\r") { break }
-                guard byte == UInt8(ascii: "\t") else { throw RequestHead.Unclear() }
+                guard byte == UInt8(ascii: "\t") else { throw RequestHead.NeedsGeneralParser() }
             }
             end += 1
         }
         guard end + 1 < bytes.count else { return nil }
-        guard bytes[end + 1] == UInt8(ascii: "\n") else { throw RequestHead.Unclear() }
+        guard bytes[end + 1] == UInt8(ascii: "\n") else { throw RequestHead.NeedsGeneralParser() }
         next = end + 2
         return start..<end
     }
 
-    private func word(_ range: Range<Int>) -> String {
+    private func string(_ range: Range<Int>) -> String {
         String(decoding: UnsafeRawBufferPointer(rebasing: bytes[range]), as: UTF8.self)
     }
 
     /// Parses `METHOD /target HTTP/1.1`.
-    private mutating func requestLine() throws(RequestHead.Unclear) -> RequestHead? {
+    private mutating func requestLine() throws(RequestHead.NeedsGeneralParser) -> RequestHead? {
         // Bytes that can't become a method are rejected before the line is complete.
         let method = try method()
         guard let line = try line() else { return nil }
         let version: StaticString = " HTTP/1.1"
         let from = method.length + 1
         let to = line.upperBound - version.utf8CodeUnitCount
-        guard from < to, bytes[from] == UInt8(ascii: "/"), isAt(to, version) else { throw RequestHead.Unclear() }
-        var mark = to
+        guard from < to, bytes[from] == UInt8(ascii: "/"), isAt(to, version) else {
+            throw RequestHead.NeedsGeneralParser()
+        }
+        var queryStart = to
         for place in from..<to {
             let byte = bytes[place]
-            guard byte > 0x20 else { throw RequestHead.Unclear() }
-            if byte == UInt8(ascii: "?"), mark == to { mark = place }
+            guard byte > 0x20 else { throw RequestHead.NeedsGeneralParser() }
+            if byte == UInt8(ascii: "?"), queryStart == to { queryStart = place }
         }
-        return RequestHead(method.value, path: word(from..<mark), query: mark < to ? word(mark + 1..<to) : nil)
+        return RequestHead(
+            method.value, path: string(from..<queryStart), query: queryStart < to ? string(queryStart + 1..<to) : nil)
     }
 
-    private mutating func method() throws(RequestHead.Unclear) -> (value: HTTPRequest.Method, length: Int) {
+    private mutating func method() throws(RequestHead.NeedsGeneralParser) -> (value: HTTPRequest.Method, length: Int) {
         if isAt(0, "GET ") { return (.get, 3) }
         if isAt(0, "PUT ") { return (.put, 3) }
         if isAt(0, "HEAD ") { return (.head, 4) }
@@ -117,7 +120,7 @@ private struct HeadReader {
         if isAt(0, "POST ") { return (.post, 4) }
         // The method may still be incomplete. Treat it as GET, in order to wait for the rest of the head.
         guard bytes.count < 7, bytes.allSatisfy({ UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }) else {
-            throw RequestHead.Unclear()
+            throw RequestHead.NeedsGeneralParser()
         }
         return (.get, 3)
     }
@@ -132,11 +135,11 @@ private struct HeadReader {
     }
 
     /// Parses `Name: value`.
-    private mutating func field(_ line: Range<Int>, _ head: inout RequestHead) throws(RequestHead.Unclear) {
+    private mutating func field(_ line: Range<Int>, _ head: inout RequestHead) throws(RequestHead.NeedsGeneralParser) {
         var colon = line.lowerBound
         while colon < line.upperBound, bytes[colon].isFieldNameCharacter { colon += 1 }
         guard colon > line.lowerBound, colon < line.upperBound, bytes[colon] == UInt8(ascii: ":") else {
-            throw RequestHead.Unclear()
+            throw RequestHead.NeedsGeneralParser()
         }
         let name = line.lowerBound..<colon
         var value = colon + 1..<line.upperBound
@@ -144,13 +147,13 @@ private struct HeadReader {
         while let last = value.last, bytes[last].isBlank { value.removeLast() }
         switch name.count {
         case 4 where isName(name, "host"):
-            guard head.host == nil, !value.isEmpty else { throw RequestHead.Unclear() }
-            head.host = word(value)
+            guard head.host == nil, !value.isEmpty else { throw RequestHead.NeedsGeneralParser() }
+            head.host = string(value)
         case 6 where isName(name, "accept"): take(value, &head.accept)
         case 6 where isName(name, "origin"): isPlain = false
         case 8 where isName(name, "if-match"): take(value, &head.ifMatch)
         case 10 where isName(name, "connection"):
-            if isName(value, "close") { head.ends = true } else { try demand(isName(value, "keep-alive")) }
+            if isName(value, "close") { head.shouldClose = true } else { try require(isName(value, "keep-alive")) }
         case 12 where isName(name, "content-type"):
             // Most bodies have this type, so avoid allocating a string for it.
             if isAt(value.lowerBound, "application/json"), value.count == 16, head.contentType == nil {
@@ -170,25 +173,25 @@ private struct HeadReader {
         case 14 where isName(name, "content-length"):
             // Parsers differ in what they tolerate around a length.
             guard !hasLength, value.upperBound == line.upperBound, let length = number(value) else {
-                throw RequestHead.Unclear()
+                throw RequestHead.NeedsGeneralParser()
             }
             hasLength = true
             head.contentLength = length
         case 6 where isName(name, "expect"), 7 where isName(name, "upgrade"), 16 where isName(name, "proxy-connection"),
             17 where isName(name, "transfer-encoding"):
-            throw RequestHead.Unclear()
+            throw RequestHead.NeedsGeneralParser()
         // `RouteInputs` checks these on the general path.
         case 5 where isName(name, "range"), 13 where isName(name, "last-event-id"): isPlain = false
         default: if isName(name.prefix(3), "if-") || isName(name.prefix(3), "kv-") { isPlain = false }
         }
     }
 
-    private func demand(_ holds: Bool) throws(RequestHead.Unclear) {
-        if !holds { throw RequestHead.Unclear() }
+    private func require(_ holds: Bool) throws(RequestHead.NeedsGeneralParser) {
+        if !holds { throw RequestHead.NeedsGeneralParser() }
     }
 
     private mutating func take(_ value: Range<Int>, _ place: inout String?) {
-        if place == nil { place = word(value) } else { isPlain = false }
+        if place == nil { place = string(value) } else { isPlain = false }
     }
 
     /// Compares the bytes with `expected`, which is in lower case, ignoring the case of ASCII letters.

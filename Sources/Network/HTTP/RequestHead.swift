@@ -22,7 +22,7 @@ package struct RequestHead: Sendable {
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
     /// Whether the client sent `Connection: close`. Set by `find` only.
-    var ends = false
+    var shouldClose = false
 
     package init(_ request: RequestContext) {
         method = request.method
@@ -35,7 +35,7 @@ package struct RequestHead: Sendable {
         ifNoneMatch = fields[.ifNoneMatch]
         requestID = request.id
         grant = request.grant
-        contentLength = request.body.announcedLength ?? 0
+        contentLength = request.body.declaredLength ?? 0
     }
 
     /// Creates a head read from bytes; for `RequestHead.find` only.
@@ -66,13 +66,13 @@ extension Substring {
 
 extension String {
     /// Compares the text with `expected`, which is in lower case, ignoring the case of ASCII letters.
-    func isField(_ expected: StaticString) -> Bool {
+    func equalsIgnoringCase(_ expected: StaticString) -> Bool {
         guard utf8.count == expected.utf8CodeUnitCount else { return false }
-        var place = expected.utf8Start
+        var cursor = expected.utf8Start
         for byte in utf8 {
             let lower = byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte
-            guard lower == place.pointee else { return false }
-            place += 1
+            guard lower == cursor.pointee else { return false }
+            cursor += 1
         }
         return true
     }

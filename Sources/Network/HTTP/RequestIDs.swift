@@ -26,8 +26,8 @@ final class RequestIDs: Sendable {
         return String(unsafeUninitializedCapacity: RequestIDs.prefixLength + length) { text in
             _ = text.update(fromContentsOf: prefix)
             var rest = number
-            for place in (RequestIDs.prefixLength..<RequestIDs.prefixLength + length).reversed() {
-                text[place] = digits[Int(rest % 36)]
+            for index in (RequestIDs.prefixLength..<RequestIDs.prefixLength + length).reversed() {
+                text[index] = digits[Int(rest % 36)]
                 rest /= 36
             }
             return RequestIDs.prefixLength + length

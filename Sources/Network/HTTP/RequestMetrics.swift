@@ -74,10 +74,10 @@ package final class RequestMetrics: Sendable {
             text.gauge(
                 "kv_certificate_end_timestamp_seconds",
                 "Expiry of this process's certificate or of a CA, whichever is first, in seconds since the Unix epoch.",
-                Int(min(certificates.end, certificates.authorityEnd).timeIntervalSince1970))
+                Int(min(certificates.end, certificates.caExpiry).timeIntervalSince1970))
             text.gauge(
                 "kv_ca_end_timestamp_seconds", "The first expiry of a CA in ca.crt, in seconds since the Unix epoch.",
-                Int(certificates.authorityEnd.timeIntervalSince1970))
+                Int(certificates.caExpiry.timeIntervalSince1970))
         }
         if let access = security.access {
             text.counter("kv_wrong_tokens_total", "Requests with an invalid token.", access.wrongTokens)

@@ -46,14 +46,14 @@ package struct Route: Sendable {
     func inputs(of method: HTTPRequest.Method) -> RouteInputs? { inputs[method == .head ? .get : method] }
 
     /// Whether the route supports the conditional headers and the body of a request that could take the fast path.
-    func honours(_ head: RequestHead) -> Bool {
+    func supportsInputs(_ head: RequestHead) -> Bool {
         var sent: RouteInputs = head.contentLength > 0 ? .body : []
         if head.ifMatch != nil { sent.insert(.ifMatch) }
         if head.ifNoneMatch != nil { sent.insert(.ifNoneMatch) }
         return sent.isEmpty || inputs(of: head.method)?.isSuperset(of: sent) == true
     }
 
-    func takes(_ path: Substring) -> Bool {
+    func handles(_ path: Substring) -> Bool {
         let length = pattern.utf8CodeUnitCount - (isPrefix ? 1 : 0)
         guard isPrefix || path.utf8.count == length else { return false }
         let beginning = UnsafeBufferPointer(start: pattern.utf8Start, count: length)
@@ -68,7 +68,7 @@ package struct Routes: Sendable {
     /// The labels of the metrics, without duplicates.
     let labels: [String]
     /// The index of each route's label.
-    private let places: [Int]
+    private let labelIndices: [Int]
 
     /// - Parameters:
     ///   - routes: the first one that matches a path handles it.
@@ -76,8 +76,8 @@ package struct Routes: Sendable {
     package init(_ routes: [Route], otherwise rest: Route) {
         all = routes + [rest]
         var labels: [String] = []
-        places = all.map { route in
-            if let place = labels.firstIndex(of: route.label) { return place }
+        labelIndices = all.map { route in
+            if let labelIndex = labels.firstIndex(of: route.label) { return labelIndex }
             labels.append(route.label)
             return labels.count - 1
         }
@@ -86,14 +86,14 @@ package struct Routes: Sendable {
 
     /// The route of a path, and the index of its label. O(routes).
     func find(_ path: Substring) -> (route: Route, label: Int) {
-        let index = all.firstIndex { $0.takes(path) } ?? all.count - 1
-        return (all[index], places[index])
+        let index = all.firstIndex { $0.handles(path) } ?? all.count - 1
+        return (all[index], labelIndices[index])
     }
 
     /// The routes with a fast path.
     var fast: [FastRoute] {
-        zip(all, places).compactMap { route, place in
-            route.fastPath.map { FastRoute(route: route, path: $0, label: place) }
+        zip(all, labelIndices).compactMap { route, labelIndex in
+            route.fastPath.map { FastRoute(route: route, path: $0, label: labelIndex) }
         }
     }
 }

@@ -49,8 +49,8 @@ final class SharedServerState: Sendable {
     }
 
     /// A complete response in its wire format, with the headers that every response has.
-    func bytes(of document: Document, requestID: String, isHead: Bool, ends: Bool) -> ByteBuffer {
+    func bytes(of document: Document, requestID: String, isHead: Bool, shouldClose: Bool) -> ByteBuffer {
         var encoder = DocumentEncoder(dates: dates)
-        return encoder.encode(document, requestID: requestID, isHead: isHead, ends: ends)
+        return encoder.encode(document, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
     }
 }

@@ -3,12 +3,12 @@ internal import Synchronization
 /// Tracks whether a server is about to close. Every response then closes its connection, so that clients have no open
 /// connections left when the server closes.
 final class ShutdownState: Sendable {
-    private let isBegun = Atomic<Bool>(false)
+    private let hasBegun = Atomic<Bool>(false)
     private let sockets = Atomic(0)
 
-    var isShuttingDown: Bool { isBegun.load(ordering: .relaxed) }
+    var isShuttingDown: Bool { hasBegun.load(ordering: .relaxed) }
 
-    func begin() { isBegun.store(true, ordering: .relaxed) }
+    func begin() { hasBegun.store(true, ordering: .relaxed) }
 
     var openSockets: Int { sockets.load(ordering: .relaxed) }
 

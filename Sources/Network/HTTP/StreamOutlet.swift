@@ -18,7 +18,7 @@ package struct StreamOutlet: Sendable {
 
     /// Whether `write` may be called. It is `false` while the client lags, so that the stream's task waits for the
     /// client.
-    package var isReady: Bool { connection.value.takesChunks }
+    package var isReady: Bool { connection.value.canWriteChunk }
 
     /// - Parameter text: not empty, and at most `MemoryBudget.exemptBytes`.
     package func write(_ text: ByteBuffer) { connection.value.send(chunk: text) }

@@ -8,17 +8,17 @@ package final class ConnectionLimit: Sendable {
     package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
 
     /// Admits one connection of the read-only token `reader`. Returns `nil` if the limit has been reached.
-    package func takePlace(for reader: String) -> Place? {
+    package func acquirePermit(for reader: String) -> Permit? {
         let isAdmitted = shares.locked { shares in
             guard shares.admits(reader) else { return false }
             shares.add(1, for: reader)
             return true
         }
-        return isAdmitted ? Place(self, reader) : nil
+        return isAdmitted ? Permit(self, reader) : nil
     }
 
     /// One admitted connection. It counts against the limit until the last reference is released.
-    package final class Place: Sendable {
+    package final class Permit: Sendable {
         package let reader: String
         private let limit: ConnectionLimit
 

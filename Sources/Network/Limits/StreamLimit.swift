@@ -22,7 +22,7 @@ package final class StreamLimit: Sendable {
 
     package init(_ limit: Int) { self.limit = limit }
 
-    package func takePlace(for grant: Grant) throws(Exceeded) -> Place {
+    package func acquirePermit(for grant: Grant) throws(Exceeded) -> Permit {
         let owner = grant.rights == .admin ? nil : grant.name
         let cause = open.locked { open -> String? in
             let own = owner.map { open.shares[$0, default: 0] } ?? 0
@@ -38,12 +38,12 @@ package final class StreamLimit: Sendable {
                     "too many streams: \(cause); close a stream or raise max_streams, which the server's memory and "
                     + "open file limit must also allow")
         }
-        return Place(self, owner)
+        return Permit(self, owner)
     }
 
     /// One open stream. It counts against the limit until the last reference is released, even if the stream is never
     /// written.
-    package final class Place: Sendable {
+    package final class Permit: Sendable {
         private let streams: StreamLimit
         private let owner: String?
 

@@ -15,18 +15,18 @@ public final class AccessControl: Sendable {
 
     /// The number of invalid tokens per window after which further invalid tokens are rejected as `.flood`. Valid
     /// tokens are always accepted.
-    static let attempts = 100
+    static let maximumFailuresPerWindow = 100
     static let window = Duration.seconds(10)
-    private static let pause = Duration.seconds(1)
+    private static let pollInterval = Duration.seconds(1)
 
-    private struct Known {
+    private struct KnownToken {
         var digest: [UInt8]
         var grant: Grant
     }
 
     private struct State {
         /// The tokens by name. Tokens that were created independently can share a name.
-        var tokens: [String: [Known]]
+        var tokens: [String: [KnownToken]]
         var replicaPath: String?
         var hasSaveFailed = false
         var reloadError: String?
@@ -54,18 +54,18 @@ public final class AccessControl: Sendable {
         sources = Mutex(TokenSources(file: file))
     }
 
-    private static func known(_ entries: [TokenFile.Entry]) -> [String: [Known]] {
-        var tokens: [String: [Known]] = [:]
+    private static func known(_ entries: [TokenFile.Entry]) -> [String: [KnownToken]] {
+        var tokens: [String: [KnownToken]] = [:]
         for entry in entries {
             guard let digest = entry.digest else { continue }
             let grant = Grant(name: entry.name, rights: entry.rights, prefix: Array((entry.prefix ?? "").utf8))
-            tokens[entry.name, default: []].append(Known(digest: digest, grant: grant))
+            tokens[entry.name, default: []].append(KnownToken(digest: digest, grant: grant))
         }
         return tokens
     }
 
     /// Loads the cluster's tokens from the data directory, where `follow` saves them from now on. Call before serving.
-    package func keepClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
+    package func loadClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
         let path = TokenReplica.path(inDataDirectory: directory)
         let stored = try TokenReplica.read(path)
         state.locked { $0.replicaPath = path }
@@ -160,7 +160,7 @@ public final class AccessControl: Sendable {
             }
             state.failures += 1
             state.allFailures += 1
-            return state.failures > AccessControl.attempts ? .flood : .wrong
+            return state.failures > AccessControl.maximumFailuresPerWindow ? .flood : .wrong
         }
     }
 
@@ -190,7 +190,7 @@ public final class AccessControl: Sendable {
         var seen = (stamp: firstStamp, signals: ReloadSignal.count)
         while !Task.isCancelled {
             defer { saveClusterTokens(logger: logger) }
-            do { try await Task.sleep(for: AccessControl.pause) } catch { return }
+            do { try await Task.sleep(for: AccessControl.pollInterval) } catch { return }
             logFailures(logger, &lastLogged)
             let now = (stamp: SecretFile.stamp(path), signals: ReloadSignal.count)
             guard now != seen || reloadError != nil else { continue }

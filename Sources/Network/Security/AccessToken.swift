@@ -6,7 +6,7 @@ internal import FoundationEssentials
 public struct AccessToken: Sendable {
     public static let names = "1 to 63 characters of a-z, 0-9 and -"
     private static let secretLength = 32
-    private static let longestName = 63
+    private static let maximumNameLength = 63
 
     /// The whole token. It is secret, and is shown only once, to the person it is created for.
     public let text: String
@@ -19,7 +19,7 @@ public struct AccessToken: Sendable {
     }
 
     public static func isName(_ text: String) -> Bool {
-        1...longestName ~= text.utf8.count
+        1...maximumNameLength ~= text.utf8.count
             && text.utf8.allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
                     || byte == UInt8(ascii: "-")

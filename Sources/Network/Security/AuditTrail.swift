@@ -13,7 +13,7 @@ package final class AuditTrail: Sendable {
     package static let idField = "kv.audit"
 
     /// The gap in milliseconds after which the next request of a multi-request action is treated as a new action.
-    private static let pagePause: UInt64 = 60_000
+    private static let maximumPageGapMilliseconds: UInt64 = 60_000
 
     private let queue = Mutex<[AuditRecord]>([])
     private let lastPages = Mutex<[String: UInt64]>([:])
@@ -56,7 +56,7 @@ package final class AuditTrail: Sendable {
         lastPages.locked { pages in
             // The only effect of forgetting an action is that it is audited again.
             if pages.count >= Self.capacity { pages = [:] }
-            return pages.updateValue(now, forKey: action).map { now < $0 + Self.pagePause } ?? false
+            return pages.updateValue(now, forKey: action).map { now < $0 + Self.maximumPageGapMilliseconds } ?? false
         }
     }
 

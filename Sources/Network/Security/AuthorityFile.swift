@@ -34,11 +34,11 @@ package final class AuthorityFile: Sendable {
     }
 
     /// Returns the current TLS settings. Checks the file at most once a second.
-    /// - Parameter isUrgent: whether to check now, because a handshake has failed.
-    package func trust(isUrgent: Bool = false) -> Trust {
+    /// - Parameter forceCheck: whether to check now, because a handshake has failed.
+    package func trust(forceCheck: Bool = false) -> Trust {
         state.locked { state in
             let now: ContinuousClock.Instant = .now
-            guard isUrgent || now >= state.checkedAt + Self.interval else { return state.trust }
+            guard forceCheck || now >= state.checkedAt + Self.interval else { return state.trust }
             state.checkedAt = now
             let stamp: [Int64] = SecretFile.stamp(path)
             // A file that is being replaced is read again at the next check. If it stays invalid, handshakes fail.

@@ -5,25 +5,25 @@ import NIOSSL
 struct CertificateFiles {
     let client: TLSConfiguration
     let end: Date
-    let authorityEnd: Date
+    let caExpiry: Date
     let authorityKeys: Set<[UInt8]>
     let hosts: CertifiedHosts
     let http: NIOSSLContext
     let peerServer: NIOSSLContext
     let peerClient: NIOSSLContext
     /// A warning about the key file's permissions, if any.
-    let remark: String?
+    let permissionWarning: String?
     private let certificate: NIOSSLCertificate
 
     /// - Parameter paths: the paths of `ca.crt`, the certificate and the key, in that order.
     init(_ paths: [String]) throws(SecurityError) {
         let authority = try ClusterCertificates.certificates(paths[0])
         let chain = try ClusterCertificates.certificates(paths[1])
-        remark = try SecretFile.check(paths[2])
+        permissionWarning = try SecretFile.check(paths[2])
         certificate = chain[0]
         hosts = CertifiedHosts(chain[0])
         end = ClusterCertificates.end(of: chain.prefix(1))
-        authorityEnd = ClusterCertificates.end(of: authority + chain.dropFirst())
+        caExpiry = ClusterCertificates.end(of: authority + chain.dropFirst())
         do {
             let key = NIOSSLPrivateKeySource.privateKey(try NIOSSLPrivateKey(file: paths[2], format: .pem))
             let sources = chain.map { NIOSSLCertificateSource.certificate($0) }

@@ -12,7 +12,7 @@ internal import Synchronization
 /// process's name, and the cluster map decides whether that process is a member. Renewed files are applied while the
 /// process runs: see `follow`.
 public final class ClusterCertificates: Sendable {
-    private static let pause = Duration.seconds(2)
+    private static let pollInterval = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
 
     /// The name of this process.
@@ -34,13 +34,13 @@ public final class ClusterCertificates: Sendable {
     /// When this process's certificate expires.
     public var end: Date { content.locked { $0.end } }
     /// The earliest expiry of a CA in `ca.crt` or in the chain of this process's certificate.
-    package var authorityEnd: Date { content.locked { $0.authorityEnd } }
+    package var caExpiry: Date { content.locked { $0.caExpiry } }
 
     /// Why new certificate files were not loaded, or why peers reject the certificate in use. `follow` updates this.
     package var problem: String? { lastProblem.locked { $0 } }
 
     /// The given host names and addresses for which the certificate in use is not valid.
-    package func missing(_ hosts: [String]) -> [String] {
+    package func uncoveredHosts(_ hosts: [String]) -> [String] {
         let certified: CertifiedHosts = content.locked { $0.hosts }
         return hosts.filter { !certified.contains($0) }
     }
@@ -72,11 +72,11 @@ public final class ClusterCertificates: Sendable {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var isPending = false
         var warnedAt = Date.distantPast
-        if let remark = content.locked({ $0.remark }) { logger.warning("\(remark)") }
+        if let permissionWarning = content.locked({ $0.permissionWarning }) { logger.warning("\(permissionWarning)") }
         checkCurrent(logger)
         while !Task.isCancelled {
             warnOfExpiry(logger, &warnedAt)
-            do { try await Task.sleep(for: ClusterCertificates.pause) } catch { return }
+            do { try await Task.sleep(for: ClusterCertificates.pollInterval) } catch { return }
             let now = (stamps: paths.map(SecretFile.stamp), signals: ReloadSignal.count)
             if now != seen || isPending {
                 seen = now
@@ -98,7 +98,7 @@ public final class ClusterCertificates: Sendable {
                 throw SecurityError(path: paths[1], defect)
             }
         } catch {
-            if note("has not loaded its new certificate files, and keeps using the previous ones: \(error)") {
+            if updateProblem("has not loaded its new certificate files, and keeps using the previous ones: \(error)") {
                 logger.error(
                     "failed to reload the certificate; the previous one stays in use", metadata: ["error": "\(error)"])
             }
@@ -117,21 +117,23 @@ public final class ClusterCertificates: Sendable {
 
     private func checkCurrent(_ logger: Logger) {
         let defect: String? = content.locked { $0 }.defect(forProcess: name).map { "\(paths[1]) \($0)" }
-        guard note(defect.map { "uses a certificate that peers reject: \($0)" }), let defect else { return }
+        guard updateProblem(defect.map { "uses a certificate that peers reject: \($0)" }), let defect else { return }
         logger.error("peers reject the certificate of this process", metadata: ["error": "\(defect)"])
     }
 
     /// - Returns: whether the problem has changed.
-    private func note(_ problem: String?) -> Bool { lastProblem.locked { exchange(&$0, with: problem) != problem } }
+    private func updateProblem(_ problem: String?) -> Bool {
+        lastProblem.locked { exchange(&$0, with: problem) != problem }
+    }
 
     private func warnOfExpiry(_ logger: Logger, _ warnedAt: inout Date) {
-        let (now, end, authorityEnd) = (Date(), end, authorityEnd)
+        let (now, end, caExpiry) = (Date(), end, caExpiry)
         guard now >= warnedAt + ClusterCertificates.day else { return }
-        if authorityEnd < now + TimeInterval(Heartbeat.authorityWarningSeconds) {
+        if caExpiry < now + TimeInterval(Heartbeat.caWarningSeconds) {
             warnedAt = now
             logger.warning(
-                "a CA \(authorityEnd < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
-                metadata: ["end": "\(authorityEnd)"])
+                "a CA \(caExpiry < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
+                metadata: ["end": "\(caExpiry)"])
         }
         guard end < now + SecurityDirectory.renewalTime else { return }
         warnedAt = now

@@ -7,7 +7,7 @@ import KVSystem
 /// Runs the `openssl` command. File names are relative to `directory`.
 struct OpenSSL {
     /// A certificate to issue, with a new key.
-    struct Order {
+    struct CertificateSpec {
         /// The lines of the subject, such as `CN = worker1`.
         let subject: [String]
         /// The lines of the X.509 extensions.
@@ -22,21 +22,21 @@ struct OpenSSL {
 
     /// Writes `STEM.key` and `STEM.crt`. Existing files are overwritten in place, so they keep their permissions.
     /// - Parameter isSelfSigned: if `false`, the first CA in `ca.crt` signs the certificate, with `ca.key`.
-    func issue(_ order: Order, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
+    func issue(_ spec: CertificateSpec, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
         let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
         let files = SecurityDirectory(path: "\(directory)/\(scratch)")
         try files.create()
         // The scratch directory holds nothing secret, so a failure to remove it is harmless.
         defer { try? FileManager.default.removeItem(atPath: files.path) }
         try files.write("", to: "index")
-        try files.write(Self.configuration(for: order, in: scratch), to: "config")
+        try files.write(Self.configuration(for: spec, in: scratch), to: "config")
         let (common, request) = (["-config", "\(scratch)/config"], "\(scratch)/request")
         try require(["req", "-new"] + common + Self.newKey + ["-keyout", "\(stem).key", "-out", request])
         let signer =
             isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
         // Before OpenSSL 3.4, no other subcommand can set the start date.
         let dates = [
-            "-startdate", Self.date(order.validity.lowerBound), "-enddate", Self.date(order.validity.upperBound),
+            "-startdate", Self.date(spec.validity.lowerBound), "-enddate", Self.date(spec.validity.upperBound),
         ]
         try require(["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", "\(stem).crt"])
     }
@@ -45,13 +45,13 @@ struct OpenSSL {
         Date(timeIntervalSince1970: TimeInterval(seconds)).ISO8601Format().filter(\.isNumber) + "Z"
     }
 
-    private static func configuration(for order: Order, in scratch: String) -> String {
+    private static func configuration(for spec: CertificateSpec, in scratch: String) -> String {
         """
         [req]
         distinguished_name = subject
         prompt = no
         [subject]
-        \(order.subject.joined(separator: "\n"))
+        \(spec.subject.joined(separator: "\n"))
         [ca]
         default_ca = signer
         [signer]
@@ -66,7 +66,7 @@ struct OpenSSL {
         organizationalUnitName = optional
         [extensions]
         subjectKeyIdentifier = hash
-        \(order.extensions.joined(separator: "\n"))
+        \(spec.extensions.joined(separator: "\n"))
 
         """
     }

@@ -67,7 +67,7 @@ public struct SecurityDirectory: Sendable {
     }
 
     /// When the CA that signs new certificates expires. That CA is the first in `ca.crt`.
-    package func authorityEnd() throws(SecurityError) -> Date {
+    package func caExpiry() throws(SecurityError) -> Date {
         ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
     }
 
@@ -95,13 +95,13 @@ public struct SecurityDirectory: Sendable {
 
     /// Creates a CA with a unique subject, because TLS libraries look up the CAs of a bundle by subject.
     private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
-        let order = OpenSSL.Order(
+        let spec = OpenSSL.CertificateSpec(
             subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
             extensions: [
                 "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
             ],
             validity: validity(days: Self.authorityDays))
-        try openssl.issue(order, as: file, isSelfSigned: true)
+        try openssl.issue(spec, as: file, isSelfSigned: true)
         try SecretFile.restrict("\(path)/\(file).key")
     }
 
@@ -109,13 +109,13 @@ public struct SecurityDirectory: Sendable {
     /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
         let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
-        if !renewing, has(certificate), has(key), try isGood(certificate) { return false }
+        if !renewing, has(certificate), has(key), try isValidBeyondRenewalTime(certificate) { return false }
         guard has("ca.key") else {
             throw SecurityError(
                 path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
         }
         let names = member.hosts.map { SecurityDirectory.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
-        let order = OpenSSL.Order(
+        let spec = OpenSSL.CertificateSpec(
             subject: ["CN = \(member.name)"],
             extensions: [
                 "basicConstraints = critical, CA:FALSE", "keyUsage = critical, digitalSignature",
@@ -124,7 +124,7 @@ public struct SecurityDirectory: Sendable {
             ], validity: validity(days: Self.memberDays, replacing: certificate))
         // A renewed key keeps the permissions that its server relies on.
         let isNewKey = !has(key)
-        try openssl.issue(order, as: member.name, isSelfSigned: false)
+        try openssl.issue(spec, as: member.name, isSelfSigned: false)
         if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
         return true
     }
@@ -171,7 +171,7 @@ public struct SecurityDirectory: Sendable {
         }
     }
 
-    private func isGood(_ certificate: String) throws(SecurityError) -> Bool {
+    private func isValidBeyondRenewalTime(_ certificate: String) throws(SecurityError) -> Bool {
         let seconds = Int(SecurityDirectory.renewalTime)
         return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }

@@ -34,9 +34,9 @@ extension TokenFile {
     /// - Returns: the names of the valid tokens that were skipped, because a file holds only one token per name.
     package mutating func restore(_ backup: TokenLedger, known: TokenLedger) -> [String] {
         let (merged, saved) = (known.merging(backup), Set(backup.tokens.map(\.sha256)))
-        let gone = Set(merged.revoked)
+        let revokedFingerprints = Set(merged.revoked)
         revoked = merged.revoked
-        entries.removeAll { gone.contains($0.token.fingerprint) }
+        entries.removeAll { revokedFingerprints.contains($0.token.fingerprint) }
         var skipped: [String] = []
         for token in merged.tokens where saved.contains(token.sha256) {
             let others = entries.filter { $0.token.sha256 != token.sha256 }

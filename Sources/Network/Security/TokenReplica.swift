@@ -29,7 +29,7 @@ package struct TokenReplica: Hashable, Sendable, Codable {
     mutating func merge(_ other: TokenLedger) { ledger = ledger.merging(other) }
 
     /// Adds the file's tokens, and applies the deletions and edits made since the last import.
-    package mutating func absorb(_ file: TokenFile) {
+    package mutating func importFile(_ file: TokenFile) {
         let current = file.entries.map(\.token)
         var (tokens, revoked) = (current, file.revoked)
         var next: [TokenLedger.Token: UInt64] = [:]

@@ -42,7 +42,7 @@ struct TokenSources {
 
     mutating func reload(_ file: TokenFile) {
         self.file = file
-        replica?.absorb(file)
+        replica?.importFile(file)
     }
 
     /// - Parameter ledger: the controller's response to `report`.

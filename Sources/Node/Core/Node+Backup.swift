@@ -15,20 +15,22 @@ extension Node: BackupSource {
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
 
     public func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply {
-        await Self.backupPage(request) { await askLeader(of: partition, .backup(partition, $0), deadline: $1) }
+        await Self.backupPage(request) { await sendToLeader(of: partition, .backup(partition, $0), deadline: $1) }
     }
 
     /// Collects many short steps into one page, so that neither the leader's other work nor a distant client has to
     /// wait long.
     static func backupPage(
-        _ request: BackupRequest, ask: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
+        _ request: BackupRequest, sendRequest: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
     ) async -> BackupReply {
         let began = Clocks.monotonicMilliseconds()
         let deadline = began + Self.peerRequestMilliseconds
         var (request, page, bytes) = (request, BackupReply(.waiting), 0)
         while true {
             var step = BackupReply(.notLeader)
-            if case .backup(let reply)? = await ask(request, began + Self.backupStepMilliseconds) { step = reply }
+            if case .backup(let reply)? = await sendRequest(request, began + Self.backupStepMilliseconds) {
+                step = reply
+            }
             switch step.state {
             case .complete, .busy, .lost, .overflowed: return step
             case .waiting, .notLeader: break
@@ -49,19 +51,19 @@ extension Node: BackupSource {
     public func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool {
         let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds
         while Clocks.monotonicMilliseconds() < deadline {
-            let reply = await askLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
+            let reply = await sendToLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
             if reply == .outcome(.passed) { return true }
             do { try await Task.sleep(for: .milliseconds(20)) } catch { break }
         }
         return false
     }
 
-    private func askLeader(of partition: PartitionID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
+    private func sendToLeader(of partition: PartitionID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
         guard let leader = await core.perform({ $0.operations.leader(of: partition) }) ?? nil else { return nil }
-        let reply = await core.ask(leader, request, deadline: deadline)
+        let reply = await core.sendRequest(leader, request, deadline: deadline)
         switch reply {
-        case nil, .outcome(.refused(.notLeader))?: core.put(.distrust(leader, [partition]))
-        case .backup(let step)? where step.state == .notLeader: core.put(.distrust(leader, [partition]))
+        case nil, .outcome(.refused(.notLeader))?: core.put(.invalidateLeader(leader, [partition]))
+        case .backup(let step)? where step.state == .notLeader: core.put(.invalidateLeader(leader, [partition]))
         default: break
         }
         return reply

@@ -10,7 +10,7 @@ extension Node {
         /// interval if `nil`.
         case responded(next: Int?)
         /// The node adopted a new identity, which takes effect only once the node has sent a heartbeat with it.
-        case again
+        case resend
         case unreachable
         case stopped
     }
@@ -27,9 +27,9 @@ extension Node {
             let started = Clocks.monotonicMilliseconds()
             var interval = settings.heartbeatMilliseconds
             let isElecting = started < respondedAt + electionMilliseconds
-            switch await beat(isFirstFailure: wasReachable && !isElecting) {
+            switch await sendHeartbeat(isFirstFailure: wasReachable && !isElecting) {
             case .stopped: return
-            case .again: continue
+            case .resend: continue
             case .unreachable where isElecting: interval = min(interval, 100)
             case .unreachable: wasReachable = false
             case .responded(let next):
@@ -48,7 +48,7 @@ extension Node {
     /// the node's boot counter.
     func reportBoot() async {
         for _ in 0..<3 {
-            guard case .again = await beat(isFirstFailure: electionMilliseconds == 0) else { return }
+            guard case .resend = await sendHeartbeat(isFirstFailure: electionMilliseconds == 0) else { return }
         }
     }
 
@@ -60,7 +60,7 @@ extension Node {
         throw NodeReplaced(reason: reason)
     }
 
-    private func beat(isFirstFailure: Bool) async -> HeartbeatResult {
+    private func sendHeartbeat(isFirstFailure: Bool) async -> HeartbeatResult {
         guard let report = await onCore({ $0.report() }) else { return .stopped }
         watchdog.remember(report)
         do {
@@ -130,9 +130,9 @@ extension Node {
         }
         if let map = reply.map, let identity = await onCore({ self.exchange.install(map, in: $0) }) ?? nil {
             take(level: map.level)
-            systemAccess.updatePeers(from: map, besides: reply.node)
+            systemAccess.updatePeers(from: map, excluding: reply.node)
             if identity.incarnation != report.identity?.incarnation { network.update(identity: identity) }
         }
-        return step == .accepted ? rest : .again
+        return step == .accepted ? rest : .resend
     }
 }

@@ -12,7 +12,7 @@ extension Node {
     /// here. Call it at the start of a shutdown, while the node still serves clients. Usually returns within a fraction
     /// of a second, and within a few seconds at the latest. Returns immediately if there are no other replicas.
     public func leave() async {
-        rest.hurry()
+        rest.wakeEarly()
         await core.leave()
         await stopNotice.isNotified(within: .milliseconds(Node.notifyMilliseconds))
     }
@@ -31,8 +31,8 @@ extension Node {
                 for peer in connected {
                     tasks.addTask {
                         // Any key will do: only the arrival of a reply matters.
-                        let question = PeerRequest.replica(PartitionID(0), Key(unchecked: [UInt8(ascii: "k")]))
-                        _ = await self.core.ask(peer, question, deadline: deadline)
+                        let peerRequest = PeerRequest.replica(PartitionID(0), Key(unchecked: [UInt8(ascii: "k")]))
+                        _ = await self.core.sendRequest(peer, peerRequest, deadline: deadline)
                     }
                 }
             }

@@ -20,37 +20,37 @@ extension Node {
         var todo = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
         var before: [PartitionID] = []
         var isFull = false
-        var merged = Merge(limit: request.limit, partitions: settings.partitions)
+        var merged = LeaderPageMerge(limit: request.limit, partitions: settings.partitions)
         while true {
             let groups = await groupByLeader(todo)
             todo = groups.leaderless
             merged.uncommitted = []
             var refused: [(NodeID, PartitionID)] = []
             // A leader may miss the deadline of a late attempt just because little time was left.
-            let isLate: Bool = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds / 2 > deadline
-            for (node, partitions, reply) in await ask(groups.led, request, deadline: deadline) {
-                guard case .list(let entries, let reach, let unable)? = reply else {
-                    if !isLate { core.put(.distrust(node, partitions)) }
+            let isNearDeadline: Bool = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds / 2 > deadline
+            for (node, partitions, reply) in await sendRequest(groups.led, request, deadline: deadline) {
+                guard case .list(let entries, let reach, let unavailable)? = reply else {
+                    if !isNearDeadline { core.put(.invalidateLeader(node, partitions)) }
                     todo += partitions
                     continue
                 }
-                merged.add(entries, reach: reach, except: Set(unable))
-                refused += unable.map { (node, $0) }
-                todo += unable
+                merged.add(entries, reach: reach, except: Set(unavailable))
+                refused += unavailable.map { (node, $0) }
+                todo += unavailable
             }
             todo.sort()
             let now = Clocks.monotonicMilliseconds()
             if todo.isEmpty { return merged.reply(incomplete: []) }
             isFull = await core.perform { $0.disk.isAnyFull } ?? false
             if now >= deadline || Task.isCancelled { break }
-            await distrustFollowers(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
+            await invalidateStaleLeaders(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
             if isFull, request.acceptsUncommitted { break }
             // During an election, or if a barrier was overtaken, the leader can respond a moment later. A partition
             // that stays missing is retried less often, because it has a corrupt record, which further page requests do
             // not repair.
-            let pause = todo == before ? Self.slowRetryMilliseconds : Self.retryMilliseconds
+            let delay = todo == before ? Self.slowRetryMilliseconds : Self.retryMilliseconds
             before = todo
-            do { try await Task.sleep(for: .milliseconds(min(pause, deadline - now))) } catch { break }
+            do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
         }
         if isFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
         if !isFull, !Task.isCancelled { noteFailure(in: todo, begunAt: deadline - Self.peerRequestMilliseconds) }
@@ -73,14 +73,14 @@ extension Node {
     /// node is not its leader, one of its records is corrupt, or its writes are stalled. The page does not give the
     /// reason, so this method queries the node. A node that is the leader remains the presumed leader, because no other
     /// node could list the partition's keys.
-    private func distrustFollowers(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
+    private func invalidateStaleLeaders(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
         await withTaskGroup(of: Void.self) { tasks in
             for (node, partition) in refused {
                 tasks.addTask {
                     // Any key will do: the reply shows whether the node is the leader.
-                    let question = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
-                    let reply = await self.core.ask(node, question, deadline: deadline)
-                    if Self.isFromFollower(reply) { self.core.put(.distrust(node, [partition])) }
+                    let peerRequest = PeerRequest.replica(partition, Key(unchecked: [UInt8(ascii: "k")]))
+                    let reply = await self.core.sendRequest(node, peerRequest, deadline: deadline)
+                    if Self.isFromFollower(reply) { self.core.put(.invalidateLeader(node, [partition])) }
                 }
             }
         }
@@ -112,16 +112,16 @@ extension Node {
         return (groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }, leaderless)
     }
 
-    private func ask(
+    private func sendRequest(
         _ groups: [(NodeID, [PartitionID])], _ request: ListRequest, deadline: UInt64
     ) async -> [(NodeID, [PartitionID], PeerReply?)] {
         await withTaskGroup(of: (NodeID, [PartitionID], PeerReply?).self) { tasks in
             for (node, partitions) in groups {
                 tasks.addTask {
-                    let question = PeerRequest.list(
+                    let peerRequest = PeerRequest.list(
                         partitions, prefix: request.prefix, after: request.after, limit: UInt32(request.limit),
                         values: request.values)
-                    return (node, partitions, await self.core.ask(node, question, deadline: deadline))
+                    return (node, partitions, await self.core.sendRequest(node, peerRequest, deadline: deadline))
                 }
             }
             return await tasks.reduce(into: []) { $0.append($1) }
@@ -130,7 +130,7 @@ extension Node {
 }
 
 /// Merges the leaders' pages, each in ascending order, and truncates the result at the limits.
-private struct Merge {
+private struct LeaderPageMerge {
     let limit: Int
     let partitions: Int
     /// The entries that `add` has left out.
@@ -144,11 +144,11 @@ private struct Merge {
         self.partitions = partitions
     }
 
-    mutating func add(_ page: [KeyRecord], reach end: Key?, except unable: Set<PartitionID>) {
+    mutating func add(_ page: [KeyRecord], reach end: Key?, except unavailable: Set<PartitionID>) {
         if let end { reach = min(reach ?? end, end) }
-        guard !unable.isEmpty else { return entries += page }
+        guard !unavailable.isEmpty else { return entries += page }
         for entry in page {
-            if unable.contains(entry.key.partition(of: partitions)) {
+            if unavailable.contains(entry.key.partition(of: partitions)) {
                 uncommitted.append(entry)
             } else {
                 entries.append(entry)

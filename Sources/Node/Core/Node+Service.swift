@@ -47,7 +47,7 @@ extension Node: NodeService {
             for (index, node) in membership.everyone.enumerated() {
                 let name = report?.map?.node(node)?.name ?? "node \(node)"
                 tasks.addTask {
-                    let reply = await self.core.ask(node, .replica(partition, key), deadline: deadline)
+                    let reply = await self.core.sendRequest(node, .replica(partition, key), deadline: deadline)
                     return (index, Self.replica(name, reply))
                 }
             }
@@ -55,15 +55,15 @@ extension Node: NodeService {
         }
         let leaderName = leader.flatMap { report?.map?.node($0)?.name }
         return ReplicasReply(
-            partition: partition, leader: Self.leader(replicas, believed: leaderName), replicas: replicas)
+            partition: partition, leader: Self.leader(replicas, presumed: leaderName), replicas: replicas)
     }
 
     /// The name of the replica that reports being the leader. If there is none, returns the presumed leader, unless
     /// that node has just reported that it is not the leader.
-    static func leader(_ replicas: [ReplicasReply.Replica], believed: String?) -> String? {
+    static func leader(_ replicas: [ReplicasReply.Replica], presumed: String?) -> String? {
         if let leader = replicas.first(where: \.isLeader) { return leader.node }
-        let denies = replicas.contains { $0.node == believed && $0.state != .unreachable }
-        return denies ? nil : believed
+        let denies = replicas.contains { $0.node == presumed && $0.state != .unreachable }
+        return denies ? nil : presumed
     }
 
     private static func replica(_ name: String, _ reply: PeerReply?) -> ReplicasReply.Replica {

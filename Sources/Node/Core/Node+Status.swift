@@ -17,7 +17,7 @@ extension Node {
         var status = NodeStatus(
             name: settings.name, id: report.identity.flatMap { $0.node == NodeID(0) ? nil : $0.node },
             clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: label.type,
-            isReady: report.failure == nil && report.map != nil && !isAbandoned(report) && !report.isLeaving
+            isReady: report.failure == nil && report.map != nil && !isRejectedByCluster(report) && !report.isLeaving
                 && !isIsolated && report.storageHealth.isReady,
             reasons: reasons.map(\.message),
             replicas: report.replicas, leading: report.leading.count, leaderless: report.leaderless,
@@ -60,7 +60,7 @@ extension Node {
     }
 
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
-    private func isAbandoned(_ report: CoreReport) -> Bool {
+    private func isRejectedByCluster(_ report: CoreReport) -> Bool {
         report.leftBehind != nil
             || session.distrustReason != nil && report.replicas > 0 && report.leaderless == report.replicas
     }

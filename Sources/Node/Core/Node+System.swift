@@ -57,17 +57,17 @@ final class SystemAccess: SystemPartition {
         _ = core.put(.perform { $0?.system.transferLeadership(to: node) })
     }
 
-    func notePeer(_ heartbeat: Heartbeat) {
+    func recordPeerAddress(_ heartbeat: Heartbeat) {
         addresses.locked { if $0.note(heartbeat) { dial($0) } }
     }
 
-    func noteDrop(of node: NodeID, by witness: NodeID) {
-        _ = core.put(.perform { $0?.noteDrop(of: node, by: witness) })
+    func recordDrop(of node: NodeID, by witness: NodeID) {
+        _ = core.put(.perform { $0?.recordDrop(of: node, by: witness) })
     }
 
-    func updatePeers(from map: ClusterMap, besides node: NodeID) {
+    func updatePeers(from map: ClusterMap, excluding node: NodeID) {
         addresses.locked { book in
-            book.update(map, besides: node)
+            book.update(map, excluding: node)
             dial(book)
         }
     }

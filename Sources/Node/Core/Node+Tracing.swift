@@ -10,7 +10,7 @@ extension Node {
         let partition = key.partition(of: settings.partitions)
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         return await withCheckedContinuation { continuation in
-            let isTaken = core.put(
+            let isAccepted = core.put(
                 .perform { core in
                     guard let core else {
                         return continuation.resume(
@@ -20,7 +20,7 @@ extension Node {
                         continuation.resume(returning: ($0, $1))
                     }
                 })
-            if !isTaken {
+            if !isAccepted {
                 continuation.resume(returning: (OperationResult(outcome: .refused(.failed), leader: nil), nil))
             }
         }

@@ -35,19 +35,19 @@ extension Node {
     private static func report(_ delivery: Watcher.Delivery, to tell: (WatchReport) async throws -> Void) async throws {
         // The batches count against the node's limit until the client has taken them.
         defer { withExtendedLifetime(delivery) {} }
-        var news: WatchReport = delivery.news
+        var finalReport: WatchReport = delivery.finalReport
         var bytes: Int = 0
         for batch in delivery.batches {
             if bytes >= reportBytes {
-                var part = WatchReport(changes: Swift.exchange(&news.changes, with: []), cursor: delivery.start)
+                var part = WatchReport(changes: Swift.exchange(&finalReport.changes, with: []), cursor: delivery.start)
                 part.isBehind = true
                 try await tell(part)
                 bytes = 0
             }
-            if bytes == 0 { news.changes = batch.changes } else { news.changes += batch.changes }
+            if bytes == 0 { finalReport.changes = batch.changes } else { finalReport.changes += batch.changes }
             bytes += batch.bytes
         }
-        try await tell(news)
+        try await tell(finalReport)
     }
 
     public func save(checkpoint: WatchCursor, as id: UInt64) {
@@ -65,7 +65,8 @@ extension Node {
         let find = { @Sendable [core] (node: NodeID) async -> WatchCursor? in
             // A node that has just started may not have its links yet.
             repeat {
-                if case .cursor(let bytes)? = await core.ask(node, .cursor(checkpoint: id), deadline: deadline) {
+                if case .cursor(let bytes)? = await core.sendRequest(node, .cursor(checkpoint: id), deadline: deadline)
+                {
                     return WatchCursor(bytes: bytes).flatMap { cursor.completed(from: $0) }
                 }
                 do { try await Task.sleep(for: .milliseconds(Self.retryMilliseconds)) } catch { return nil }

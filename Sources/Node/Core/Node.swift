@@ -19,7 +19,7 @@ public final class Node: Sendable {
     let controller: any ControllerLink
     let stopNotice: StopNoticeLink
     let logger: Logger
-    let rest = HeartbeatPause()
+    let rest = HeartbeatTimer()
     let watchdog = CoreWatchdog()
     let listings = SharedListings()
     let watchInbox: WatchInbox
@@ -74,13 +74,13 @@ public final class Node: Sendable {
         systemAccess = SystemAccess(core: core, board: board, network: network)
         if let map = stored.map {
             take(level: map.level)
-            systemAccess.updatePeers(from: map, besides: stored.identity.node)
+            systemAccess.updatePeers(from: map, excluding: stored.identity.node)
         }
         core.start { [rest, watchInbox] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
-                board: board, mailbox: core.run, watchInbox: watchInbox, onMoveProgress: { rest.hurry() })
+                board: board, mailbox: core.run, watchInbox: watchInbox, onMoveProgress: { rest.wakeEarly() })
         }
     }
 

@@ -67,9 +67,9 @@ struct BackupEndpoints {
         let query: QueryParameters = try parameters(
             of: request, known: ["action", "outcome", "mode", "prefix", "partitions"] + counts)
         for name in counts { _ = try query.integer(name, in: 0...Int.max) }
-        func choice(_ name: String, _ words: [String]) throws -> String {
-            if let word = try query.text(name), words.contains(word) { return word }
-            throw Problem.badRequest("bad_parameter", "\(name) must be one of \(words.joined(separator: ", "))")
+        func choice(_ name: String, _ choices: [String]) throws -> String {
+            if let given = try query.text(name), choices.contains(given) { return given }
+            throw Problem.badRequest("bad_parameter", "\(name) must be one of \(choices.joined(separator: ", "))")
         }
         let action: String = try choice("action", ["save", "restore"])
         _ = try choice("outcome", ["ok", "failed", "interrupted"])

@@ -32,7 +32,7 @@ struct BatchEndpoint: FastPath {
         }.get().response
     }
 
-    func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bounds.json }
+    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bounds.json }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,

@@ -23,7 +23,7 @@ struct BatchResponse: Sendable {
 
     /// Responds with lines of results, in the order in which the results arrive.
     func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (Document) -> Void) {
-        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.gatherTime) { run.hurry() }
+        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.gatherTime) { run.deliverEarly() }
         takeLine(of: run, isStreamed: true) { line, isLast in
             timer.cancel()
             var document: Document = document(line, .jsonLines)

@@ -25,7 +25,9 @@ struct KeyEndpoint {
         }
         var body = ByteBuffer()
         if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
-        let (operation, keepsExpiry) = try await LargeWork.run(bytes: body.readableBytes) { try key.call(body) }
+        let (operation, keepsExpiry) = try await LargeWork.run(bytes: body.readableBytes) {
+            try key.parseOperation(body)
+        }
         let (result, path) = try await service.execute(
             operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: key.expiresAt != nil, isTraced: key.isTraced,
             timeout: key.timeout, as: request.grant, lease: request.lease)

@@ -17,7 +17,7 @@ struct KeyFastPath: FastPath {
     /// body as necessary.
     let maximumBodyLength = 64 << 10
 
-    func takes(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }
+    func handles(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
@@ -28,7 +28,7 @@ struct KeyFastPath: FastPath {
             if let limit = request.bodyLimit(bounds), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }
-            let (operation, keepsExpiry) = try request.call(body)
+            let (operation, keepsExpiry) = try request.parseOperation(body)
             let responder = Responder(
                 service: service, request: request, operation: operation, reader: head.grant.reader,
                 requestID: requestID, completion: completion)

@@ -25,7 +25,7 @@ struct KeyRequest {
     /// Whether only this node's own data is requested.
     let isLocal: Bool
     /// Whether a value's JSON form gets its own entity tag, which requires that all nodes understand such tags.
-    let formsHaveTags: Bool
+    let jsonFormHasOwnETag: Bool
     /// Whether the response to a write includes the write's path through the replicas.
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
@@ -53,7 +53,7 @@ struct KeyRequest {
         key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
         // The service checks this too, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
-        formsHaveTags = service.level >= ClusterLevel.formTags
+        jsonFormHasOwnETag = service.level >= ClusterLevel.formTags
         if let plain = KeyRequest.plainTimeout(in: head.query) {
             timeout = plain
             isLocal = false
@@ -120,7 +120,7 @@ struct KeyRequest {
 
     /// Parses the body. Returns the operation, and whether its value keeps the previous value's expiry.
     /// - Throws: 400 or 415 for an invalid body or condition.
-    func call(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
+    func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {
         case .get: return (.get(key), false)
         case .delete: return (.delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)), false)
@@ -138,15 +138,15 @@ struct KeyRequest {
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
                 var by: Int64 = 1
-                var members = ValueFields()
+                var valueFields = ValueFields()
                 try json.object { (name, json) throws(JSONError) in
                     switch name {
                     case "by": by = try json.integer()
-                    case "ttl": _ = try members.read(name, &json)
+                    case "ttl": _ = try valueFields.read(name, &json)
                     default: throw json.error("unknown field \"\(name)\"; expected by or ttl")
                     }
                 }
-                return Operation.increment(key, by: by, expiresAt: TimeToLive.expiry(members.ttl))
+                return Operation.increment(key, by: by, expiresAt: TimeToLive.expiry(valueFields.ttl))
             }
         } catch {
             throw .malformedJSON(error)

@@ -26,7 +26,7 @@ extension KeyRequest {
                 if case .delete = operation { return deleted(result.leader) }
                 var document = Document(status, version: version, leader: result.leader, contentType: .json)
                 document.body = written(version, acks: acks, required: required, value: value) { json in
-                    if isTraced { json.path(path, asked: node, leader: result.leader) }
+                    if isTraced { json.path(path, entryNode: node, leader: result.leader) }
                 }
                 return document
             }
@@ -44,9 +44,9 @@ extension KeyRequest {
         let raw = "application/octet-stream"
         let isRaw = accept.map { $0 != "*/*" && ($0 == raw || AcceptList($0).names(raw)) } ?? false
         var document = Document(.ok, version: record.version, leader: leader)
-        document.isJSONForm = !isRaw && formsHaveTags
+        document.isJSONForm = !isRaw && jsonFormHasOwnETag
         document.variesByAccept = true
-        let form: EntityTags.Form? = formsHaveTags ? (isRaw ? .raw : .json) : nil
+        let form: EntityTags.Form? = jsonFormHasOwnETag ? (isRaw ? .raw : .json) : nil
         if let tags = ifNoneMatch, try EntityTags(tags, only: form).matchesWeakly(record.version) {
             document.status = .notModified
             return document
@@ -115,11 +115,11 @@ extension JSONWriter {
 
     /// Writes the path of a write. The times are included only if the node that received the request is the key's
     /// leader.
-    mutating func path(_ path: WritePath?, asked: String, leader: String?) {
+    mutating func path(_ path: WritePath?, entryNode: String, leader: String?) {
         name("path")
         beginObject()
         name("asked")
-        string(asked)
+        string(entryNode)
         name("leader")
         string(leader ?? "")
         if let path {

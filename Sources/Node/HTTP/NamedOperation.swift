@@ -26,39 +26,40 @@ struct NamedOperation: Sendable {
         let start = json.offset
         var name: String?
         var bytes: [UInt8]?
-        var members = ValueFields()
+        var valueFields = ValueFields()
         var step: Int64?
         var keepsExpiry: Bool = false
-        try json.object { (member, json) throws(JSONError) in
-            switch member {
+        try json.object { (field, json) throws(JSONError) in
+            switch field {
             case "by": step = try json.integer()
             case "op": name = try json.text()
             case "key": bytes = try json.string()
             default:
-                if try members.read(member, &json) { return }
-                guard member == "keep_ttl" else {
+                if try valueFields.read(field, &json) { return }
+                guard field == "keep_ttl" else {
                     throw json.error(
-                        "unknown field \"\(member)\"; expected op, key, value, encoding, ttl, keep_ttl or by")
+                        "unknown field \"\(field)\"; expected op, key, value, encoding, ttl, keep_ttl or by")
                 }
                 keepsExpiry = try json.boolean()
             }
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
         let key = try json.key(bytes, at: start)
-        let value = try members.value(&json)
+        let value = try valueFields.value(&json)
         guard step == nil || name == "increment" else {
             throw json.error("only an increment accepts \"by\"", at: start)
         }
-        if members.ttl != nil, name == "get" || name == "delete" {
+        if valueFields.ttl != nil, name == "get" || name == "delete" {
             throw json.error("only a put or an increment accepts \"ttl\"", at: start)
         }
-        if keepsExpiry, name != "put" || members.ttl != nil {
+        if keepsExpiry, name != "put" || valueFields.ttl != nil {
             throw json.error("only a put without \"ttl\" accepts \"keep_ttl\"", at: start)
         }
         self.name = name
         self.key = key
         switch (name, value) {
-        case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(members.ttl))
+        case ("increment", nil):
+            operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(valueFields.ttl))
         case ("get", nil): operation = .get(key)
         case ("delete", nil): operation = .delete(key, .none)
         case ("put", let value?):
@@ -66,7 +67,7 @@ struct NamedOperation: Sendable {
                 throw json.error(
                     "the value is too large: it has \(value.count) bytes, and the limit is \(bounds.value)", at: start)
             }
-            let expiry: UInt64 = keepsExpiry ? Operation.keptExpiry : TimeToLive.expiry(members.ttl)
+            let expiry: UInt64 = keepsExpiry ? Operation.keptExpiry : TimeToLive.expiry(valueFields.ttl)
             operation = .put(key, value: value, expiresAt: expiry, .none)
         case ("put", nil): throw json.error("a put needs a value", at: start)
         case ("get", _), ("delete", _), ("increment", _):

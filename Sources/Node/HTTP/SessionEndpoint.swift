@@ -98,12 +98,12 @@ struct SessionEndpoint {
         var name: String?
         var bytes: [UInt8]?
         var receipt: SessionReceipt?
-        var members = ValueFields()
+        var valueFields = ValueFields()
         try json.object { (field, json) throws(JSONError) in
             switch field {
             case "op": name = try json.text()
             case "key": bytes = try json.string()
-            case "value", "encoding": _ = try members.read(field, &json)
+            case "value", "encoding": _ = try valueFields.read(field, &json)
             case "receipt":
                 receipt = SessionReceipt(try json.text())
                 if receipt == nil { throw json.error("the receipt is invalid; use the one from the last response") }
@@ -112,7 +112,7 @@ struct SessionEndpoint {
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
         let key: Key = try json.key(bytes, at: start)
-        switch (name, try members.value(&json), receipt) {
+        switch (name, try valueFields.value(&json), receipt) {
         case ("put", let value?, nil): return .put(key, value: value)
         case ("renew", nil, let receipt?): return .renew(key, receipt)
         case ("delete", nil, let receipt?): return .delete(key, receipt)

@@ -43,12 +43,12 @@ struct TTLEndpoint {
     private static func ttl(in body: ByteBuffer) throws(Problem) -> Double {
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                var members = ValueFields()
+                var valueFields = ValueFields()
                 try json.object { (name, json) throws(JSONError) in
                     guard name == "ttl" else { throw json.error("unknown field \"\(name)\"; expected ttl") }
-                    _ = try members.read(name, &json)
+                    _ = try valueFields.read(name, &json)
                 }
-                guard let ttl = members.ttl else { throw json.error("the field \"ttl\" is missing or null") }
+                guard let ttl = valueFields.ttl else { throw json.error("the field \"ttl\" is missing or null") }
                 return ttl
             }
         } catch {

@@ -29,7 +29,7 @@ struct TransactionEndpoint: FastPath {
         }.get().response
     }
 
-    func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= limit }
+    func handles(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= limit }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
@@ -137,27 +137,28 @@ struct TransactionBody {
     private static func test(_ json: inout JSONScanner) throws(JSONError) -> Transaction.Test {
         let start = json.offset
         var bytes: [UInt8]?
-        var members = ValueFields()
+        var valueFields = ValueFields()
         var expected: [Transaction.Test.Expectation] = []
         try json.object { (name, json) throws(JSONError) in
-            let place = json.offset
+            let fieldOffset = json.offset
             switch name {
             case "key": bytes = try json.string()
             case "version":
                 guard let version = Version(String(decoding: try json.string(), as: UTF8.self)) else {
-                    throw json.error("the version is invalid; use the \"version\" field of a response", at: place)
+                    throw json.error("the version is invalid; use the \"version\" field of a response", at: fieldOffset)
                 }
                 expected.append(.version(version))
             case "absent", "exists":
                 expected.append(try json.boolean() == (name == "exists") ? .present : .absent)
-            case "value", "encoding": _ = try members.read(name, &json)
+            case "value", "encoding": _ = try valueFields.read(name, &json)
             default:
                 throw json.error(
-                    "unknown field \"\(name)\"; expected key, version, value, encoding, exists or absent", at: place)
+                    "unknown field \"\(name)\"; expected key, version, value, encoding, exists or absent",
+                    at: fieldOffset)
             }
         }
         guard let bytes else { throw json.error("a comparison needs a \"key\"", at: start) }
-        if let value = try members.value(&json) { expected.append(.value(value)) }
+        if let value = try valueFields.value(&json) { expected.append(.value(value)) }
         guard expected.count == 1 else {
             throw json.error(
                 "a comparison needs exactly one of \"version\", \"value\", \"exists\" or \"absent\"", at: start)

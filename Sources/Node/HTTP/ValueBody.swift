@@ -60,20 +60,22 @@ struct ValueBody {
     private static func parse(_ buffer: ByteBuffer) throws(Problem) -> ValueBody {
         do {
             return try buffer.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                var members = ValueFields()
+                var valueFields = ValueFields()
                 var keepsExpiry = false
                 try json.object { (name, json) throws(JSONError) in
                     if name == "keep_ttl" {
                         keepsExpiry = try json.boolean()
-                    } else if try !members.read(name, &json) {
+                    } else if try !valueFields.read(name, &json) {
                         throw json.error("unknown field \"\(name)\"; expected value, encoding, ttl or keep_ttl")
                     }
                 }
-                guard !keepsExpiry || members.ttl == nil else {
+                guard !keepsExpiry || valueFields.ttl == nil else {
                     throw json.error("ttl and keep_ttl are mutually exclusive")
                 }
-                guard let value = try members.value(&json) else { throw json.error("the field \"value\" is missing") }
-                return ValueBody(value: value, ttl: members.ttl, keepsExpiry: keepsExpiry)
+                guard let value = try valueFields.value(&json) else {
+                    throw json.error("the field \"value\" is missing")
+                }
+                return ValueBody(value: value, ttl: valueFields.ttl, keepsExpiry: keepsExpiry)
             }
         } catch {
             throw .malformedJSON(

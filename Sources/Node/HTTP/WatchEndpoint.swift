@@ -31,28 +31,28 @@ struct WatchEndpoint {
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
-        let script = WatchEventEncoder(
+        let encoder = WatchEventEncoder(
             values: watch.values, reportsProgress: reportsProgress,
             positions: WatchPositions(admitted.makeIDs(for: request.grant), heartbeat: heartbeat))
         let shortcut: WatchShortcut? = request.streamOutlet.map { outlet in
-            WatchShortcut(on: outlet.loop) { news in
+            WatchShortcut(on: outlet.loop) { report in
                 guard outlet.isReady else { return false }
-                if let text = script.text(of: news) { outlet.write(text) }
+                if let text = encoder.text(of: report) { outlet.write(text) }
                 return true
             }
         }
         return EventStreams.response { [lease = request.lease] writer in
             do {
-                try await admitted.run(shortcut: shortcut) { news in
-                    let bytes = news.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
+                try await admitted.run(shortcut: shortcut) { report in
+                    let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= LargeWork.minimumBytes { try await Self.reserve(bytes, in: lease) }
-                    let text = await LargeWork.run(bytes: bytes) { script.text(of: news) }
+                    let text = await LargeWork.run(bytes: bytes) { encoder.text(of: report) }
                     // The connection is charged for the text until it has been sent.
                     lease.settle(at: 0)
                     if let text { try await writer.write(text) }
                 }
             } catch is NoMemory {}
-            if let text = script.ending() { try await writer.write(text) }
+            if let text = encoder.finalEvent() { try await writer.write(text) }
         }
     }
 

@@ -21,19 +21,19 @@ final class WatchEventEncoder: Sendable {
     }
 
     /// The events to write; `nil` when there are none yet.
-    func text(of news: WatchReport) -> ByteBuffer? {
+    func text(of report: WatchReport) -> ByteBuffer? {
         var text = ByteBuffer()
-        for (index, change) in news.changes.enumerated() {
+        for (index, change) in report.changes.enumerated() {
             text.writeEvent(
                 WatchEventEncoder.name(of: change.record),
-                data: data(of: change, isLast: news.endsTransaction(at: index)))
+                data: data(of: change, isLast: report.endsTransaction(at: index)))
         }
-        if let mark = positions.locked({ $0.mark(after: news) }) { write(mark, to: &text) }
+        if let mark = positions.locked({ $0.mark(after: report) }) { write(mark, to: &text) }
         return text.readableBytes > 0 ? text : nil
     }
 
     /// The last event of the stream, with the final position, so that the client resumes without repeated events.
-    func ending() -> ByteBuffer? {
+    func finalEvent() -> ByteBuffer? {
         guard let mark = positions.locked({ $0.lastMark() }) else { return nil }
         var text = ByteBuffer()
         write(mark, to: &text)

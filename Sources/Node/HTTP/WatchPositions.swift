@@ -19,10 +19,10 @@ package struct WatchPositions {
 
     private let heartbeat: Duration
     private var wasBehind: Bool = false
-    private var beatAt = ContinuousClock.now
+    private var nextHeartbeatAt = ContinuousClock.now
     /// When the next ID is due. After a broken connection, the events that followed the last ID are repeated, so IDs
     /// are sent often if they are short.
-    private var idAt = ContinuousClock.now
+    private var nextIDAt = ContinuousClock.now
     /// Whether changes were sent after the last ID.
     private var hasChanges: Bool = false
     private var lastCursor: WatchCursor?
@@ -46,15 +46,16 @@ package struct WatchPositions {
     }
 
     /// The reset or heartbeat to send after the changes of a report, if one is due.
-    package mutating func mark(after news: WatchReport) -> Mark? {
-        reached = news
+    package mutating func mark(after report: WatchReport) -> Mark? {
+        reached = report
         reached?.changes = []
-        hasChanges = hasChanges || !news.changes.isEmpty
+        hasChanges = hasChanges || !report.changes.isEmpty
         let now = ContinuousClock.now
-        guard news.isReset || news.isBehind != wasBehind || now >= beatAt || now >= idAt && hasChanges else {
+        guard report.isReset || report.isBehind != wasBehind || now >= nextHeartbeatAt || now >= nextIDAt && hasChanges
+        else {
             return nil
         }
-        return Mark(isReset: news.isReset, id: advance(to: news, now: now), isBehind: news.isBehind)
+        return Mark(isReset: report.isReset, id: advance(to: report, now: now), isBehind: report.isBehind)
     }
 
     /// The final position, so that the client resumes without repeated events.
@@ -63,14 +64,14 @@ package struct WatchPositions {
         return Mark(isReset: false, id: advance(to: reached, now: .now), isBehind: reached.isBehind)
     }
 
-    private mutating func advance(to news: WatchReport, now: ContinuousClock.Instant) -> String? {
-        let (bytes, cost) = ids.encode(positionAfter: news)
-        let id = news.cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
-        lastCursor = news.cursor
-        wasBehind = news.isBehind
+    private mutating func advance(to report: WatchReport, now: ContinuousClock.Instant) -> String? {
+        let (bytes, cost) = ids.encode(positionAfter: report)
+        let id = report.cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
+        lastCursor = report.cursor
+        wasBehind = report.isBehind
         hasChanges = false
-        beatAt = now + heartbeat - Self.tolerance
-        idAt = now + .milliseconds(id == nil ? 100 : min(1_000, 100 + cost / 3))
+        nextHeartbeatAt = now + heartbeat - Self.tolerance
+        nextIDAt = now + .milliseconds(id == nil ? 100 : min(1_000, 100 + cost / 3))
         return id
     }
 }

@@ -91,19 +91,20 @@ public struct WatchedPartition: Hashable, Sendable {
 
 public enum PeerReply: Hashable, Sendable {
     case outcome(Outcome)
-    /// A page of a listing. `unable` lists the requested partitions that this node does not lead, or currently cannot
-    /// list completely because a record is corrupt or writes are stalled. `reach` is the key up to which everything was
-    /// examined, or `nil` if no keys follow. It may be greater than the last entry, and there may be no entries.
-    case list([KeyRecord], reach: Key?, unable: [PartitionID])
+    /// A page of a listing. `unavailable` lists the requested partitions that this node does not lead, or currently
+    /// cannot list completely because a record is corrupt or writes are stalled. `reach` is the key up to which
+    /// everything was examined, or `nil` if no keys follow. It may be greater than the last entry, and there may be no
+    /// entries.
+    case list([KeyRecord], reach: Key?, unavailable: [PartitionID])
     /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)
     case backup(BackupReply)
     case application([UInt8])
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. `lost`
-    /// lists the partitions in which some changes are no longer available, and `unable` those that this node does not
-    /// lead. Since 0.5.0, `reached` omits the partitions on which the node cannot report yet.
-    case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unable: [PartitionID])
+    /// lists the partitions in which some changes are no longer available, and `unavailable` those that this node does
+    /// not lead. Since 0.5.0, `reached` omits the partitions on which the node cannot report yet.
+    case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unavailable: [PartitionID])
 }
 
 public enum ReplicaReply: Hashable, Sendable {

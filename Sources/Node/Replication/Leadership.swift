@@ -9,15 +9,15 @@ struct Leadership: Sendable {
     let ballot: Ballot
     let since: UInt64
     /// This node's bit in an `Electorate.Set`.
-    let mine: Electorate.Set
+    let ownBit: Electorate.Set
     /// Set when this leadership should end as soon as nothing is in flight.
     var closing: Closing?
     /// See `PartitionMachine.delayClosing`.
     var isClosingDelayed = false
     /// Whether the leader has had to postpone a write since the last tick; see `ReplicaState.mustPostpone`.
-    var lacksSpaceToSync = false
+    var lacksDiskSpaceForSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
-    var succession: (round: UInt64, at: UInt64)?
+    var successorPoll: (round: UInt64, at: UInt64)?
 
     var proposals = Proposals()
     /// The expired records whose tombstones are not committed yet, by sequence number. No protocol decision depends on
@@ -30,7 +30,7 @@ struct Leadership: Sendable {
 
     // The state for learning each key's chosen record.
     /// This node's digest at the time of its own promise, before any write of this ballot.
-    let digestBefore: PartitionDigest
+    let digestAtElection: PartitionDigest
     var knownKeys = KnownKeys()
     var queries: [Key: KeyQuery] = [:]
     /// The other members' responses to queries, by round.
@@ -42,7 +42,7 @@ struct Leadership: Sendable {
     var peers: [PeerProgress]
     var repair: Repair?
     var comparedAt: UInt64
-    var ownDisk = LocalDiskWait()
+    var localDiskWait = LocalDiskWait()
     var commitDelay = CommitDelay()
 
     var transactions = Transactions()
@@ -51,7 +51,7 @@ struct Leadership: Sendable {
     var tombstones = TombstoneQueue()
     /// An upper bound for the versions of all purged tombstones.
     var purgedUpTo: Version
-    var tombstonesAskedAt: UInt64
+    var tombstonesQueriedAt: UInt64
     var search = TombstoneSearch()
 
     /// The change log, which exists while the partition is being watched.
@@ -61,18 +61,18 @@ struct Leadership: Sendable {
     init(_ candidacy: Candidacy, of replica: ReplicaState, in turn: Turn<some ReplicaStore>) {
         let members = replica.electorate.nodes.count
         ballot = candidacy.ballot
-        mine = replica.mine
+        ownBit = replica.ownBit
         purgedUpTo = Version(ballot: candidacy.ballot, sequence: 0)
-        digestBefore =
+        digestAtElection =
             replica.electorate.index(of: replica.me).flatMap { candidacy.digests[$0] } ?? turn.store.digest
         since = turn.now
         confirmation = Confirmation(members: members, now: turn.now)
         peers = [PeerProgress](repeating: PeerProgress(), count: members)
-        tombstonesAskedAt = turn.now
+        tombstonesQueriedAt = turn.now
         comparedAt = turn.now
         transactions.maximumBytes = replica.settings.transactionBytes
         for (index, digest) in candidacy.digests {
-            peers[index].promised(digest, differing: digestBefore.differing(from: digest))
+            peers[index].promised(digest, differing: digestAtElection.differing(from: digest))
         }
     }
 
@@ -150,7 +150,7 @@ struct Leadership: Sendable {
 
     /// Resends requests that have no response, and does a bounded amount of background work.
     mutating func tick(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        if confirmation.isDue(now: turn.now, interval: replica.settings.beacon) {
+        if confirmation.isDue(now: turn.now, interval: replica.settings.heartbeatInterval) {
             confirmation.request()
             sendConfirmIfWanted(of: &replica, in: &turn)
         }
@@ -159,16 +159,16 @@ struct Leadership: Sendable {
         tickTransactions(of: &replica, in: &turn)
         tickVerification(of: &replica, in: &turn)
         guard !isDrained else { return }
-        askForPromises(of: &replica, in: &turn)
-        watchOwnDisk(now: turn.now)
+        requestPromises(of: &replica, in: &turn)
+        measureLocalDiskWait(now: turn.now)
         commitDelay.tick(firstUncommitted: proposals.firstUnchosen, next: proposals.next, now: turn.now)
         tickKeys(of: &replica, in: &turn)
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)
         tickRepair(of: &replica, in: &turn)
         tickTombstoneSearch(of: &replica, in: &turn)
-        collectTombstones(of: &replica, in: &turn)
-        handOverIfUnfit(of: &replica, now: turn.now)
+        purgeDueTombstones(of: &replica, in: &turn)
+        transferLeadershipIfUnfit(of: &replica, now: turn.now)
         forgetLogIfUnwatched(now: turn.now)
     }
 
@@ -177,15 +177,15 @@ struct Leadership: Sendable {
         guard closing == nil else { return }
         wake(.nextTick, of: &replica, in: &turn)
         for key in queries.compactMap({ $0.value.hasOwnResponse ? nil : $0.key }).sorted().prefix(256) {
-            responseOwnQuery(key, of: &replica, in: &turn)
+            respondToOwnQuery(key, of: &replica, in: &turn)
         }
-        if sync?.isWalking == true, sync?.isWalked == false { askForPages(among: mine, of: &replica, in: &turn) }
+        if sync?.isWalking == true, sync?.isWalked == false { requestPages(among: ownBit, of: &replica, in: &turn) }
         continueRepair(of: &replica, in: &turn)
     }
 
     /// Handles the closing of the connection to a member.
     mutating func lost(_ node: NodeID, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        if let refusal = replica.quorumRefusal(isWrite: false) { rejectWaiting(refusal, in: &turn) }
+        if let refusal = replica.quorumRejection(isWrite: false) { rejectWaiting(refusal, in: &turn) }
         sendWithheldRounds(of: &replica, in: &turn)
         restartSync(without: node, of: &replica, in: &turn)
     }
@@ -193,9 +193,9 @@ struct Leadership: Sendable {
     /// Responds to every open operation: with `unknown` if anything was proposed for it, and otherwise with `refusal`.
     func end(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for sequence in proposals.retained where !proposals.isChosen(sequence) {
-            let flight = proposals[sequence]
-            guard let id = flight.operation else { continue }
-            turn.respond(id, .unknown(acked: electorate.count(flight.acks), required: electorate.writeQuorum))
+            let proposal = proposals[sequence]
+            guard let id = proposal.operation else { continue }
+            turn.respond(id, .unknown(acked: electorate.count(proposal.acks), required: electorate.writeQuorum))
         }
         endTransactions(refusal, electorate: electorate, in: &turn)
         for id in waiters.ids { turn.respond(id, .refused(refusal)) }

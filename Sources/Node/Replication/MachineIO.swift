@@ -36,8 +36,8 @@ public enum Input: Sendable {
     /// The nodes that are shutting down, possibly including this one. Such a node leads only if no other can.
     case leaving([NodeID])
     /// Sets whether this leader may begin to repair a member, which is allowed by default. A repair in progress
-    /// continues. `isCalm` means that no client currently needs the node, so more copies may be in flight.
-    case repair(isAllowed: Bool, isCalm: Bool)
+    /// continues. `hasNoClientLoad` means that no client currently needs the node, so more copies may be in flight.
+    case repair(isAllowed: Bool, hasNoClientLoad: Bool)
     /// Time has passed. Must be delivered at least every 50 ms.
     case tick
     /// All inputs that arrived together have been delivered, so messages that can be batched are sent now.
@@ -97,7 +97,7 @@ public struct Output: Sendable {
     /// Set when the role, the known leader or the sync state changed.
     public var statusChanged = false
     /// Set when there are changes to report to watchers of the partition.
-    public var hasNews = false
+    public var hasWatchEvents = false
     /// Set when the step's `applied` messages are not urgent, so that the sync that they wait for may be delayed.
     public var mayWait: Bool = false
 
@@ -121,7 +121,7 @@ public struct Output: Sendable {
         if !expirations.isEmpty { expirations = [] }
         readBytes = 0
         statusChanged = false
-        hasNews = false
+        hasWatchEvents = false
         mayWait = false
     }
 }
@@ -129,7 +129,7 @@ public struct Output: Sendable {
 /// The machine's base timeouts and limits, from which it derives the rest. Times are in milliseconds.
 public struct MachineSettings: Hashable, Sendable {
     /// The interval of a leader's heartbeats to its members.
-    public var beacon: UInt64 = 150
+    public var heartbeatInterval: UInt64 = 150
     /// A member requests pre-votes after this long without contact with a leader, plus a random fraction of this time.
     public var electionTimeout: UInt64 = 700
     /// The time without a response after which a request is resent.
@@ -146,7 +146,7 @@ public struct MachineSettings: Hashable, Sendable {
     /// copies are acknowledged.
     public var repairWindow = 32
     /// The factor by which `repairWindow` grows while no client would wait behind the copies.
-    public var calmRepairFactor = 32
+    public var idleRepairFactor = 32
     /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
     /// those keys.
     public var recentChanges = 512

@@ -21,13 +21,13 @@ public struct Header: Hashable, Sendable {
 public enum Message: Hashable, Sendable {
     // Messages from a candidate, and their responses.
     /// Requests a pre-vote, which changes no state. A candidate sends this before raising its ballot, so that a poorly
-    /// connected node does not disrupt a working leader. `polite` means that the leader itself agreed to transfer
+    /// connected node does not disrupt a working leader. `isForced` means that the leader itself agreed to transfer
     /// leadership.
-    case preVote(Membership, polite: Bool)
+    case preVote(Membership, isForced: Bool)
     /// Grants a pre-vote. It is also sent with a promise that is slow to transmit, so that the candidate keeps waiting.
     case preVoteGranted
     /// Requests a promise to reject lower ballots.
-    case prepare(Membership, polite: Bool)
+    case prepare(Membership, isForced: Bool)
     /// The promise is durable. The digest covers the member's records at this moment.
     case promised(PartitionDigest, Found<Register>)
     /// Sent after a promise. Contains the ballot of the last leader that the member followed, and that leader's change
@@ -83,7 +83,7 @@ public enum Message: Hashable, Sendable {
     // Hints that safety does not depend on.
     /// Sent by the preferred leader when it is in sync, to request a leadership transfer at a convenient time.
     case wishToLead
-    /// Sent by a leader that has stopped proposing. The recipient should start an election now, with `polite` set.
+    /// Sent by a leader that has stopped proposing. The recipient should start an election now, with `isForced` set.
     case handOver
     /// Sent by a leader that stepped down.
     case resigned

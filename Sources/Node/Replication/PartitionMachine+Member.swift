@@ -3,7 +3,7 @@ import KVProtocols
 /// How a member handles messages: the fences, which apply to every rule, and the promises and writes of rules 1, 2, 8
 /// and 9.
 extension PartitionMachine {
-    /// How far one message can raise a counter beyond `CounterRange.plausible`.
+    /// How far one message can raise a counter beyond `CounterRange.plausibleLimit`.
     private static let counterStep: UInt64 = 1 << 20
 
     /// Whether the message's counters are low enough to accept. Accepting a counter just below `CounterRange.limit`
@@ -24,7 +24,7 @@ extension PartitionMachine {
         }
         guard largest > counterCeiling else { return true }
         guard largest < CounterRange.limit else { return false }
-        let known = max(highestSeen, replica.state.membership.epoch, replica.state.purgeEpoch)
+        let known = max(highestSeenCounter, replica.state.membership.epoch, replica.state.purgeEpoch)
         counterCeiling = min(max(counterCeiling, known) + Self.counterStep, CounterRange.limit - 1)
         return largest <= counterCeiling
     }
@@ -33,13 +33,13 @@ extension PartitionMachine {
         _ message: Message, _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) {
         guard isPlausible(header, message) else { return }
-        highestSeen = max(highestSeen, header.ballot.counter)
+        highestSeenCounter = max(highestSeenCounter, header.ballot.counter)
         switch message {
         // Messages from a candidate.
-        case .preVote(let membership, let polite):
-            preVoteRequested(membership, header, from: from, polite: polite, in: &turn)
-        case .prepare(let membership, let polite):
-            promiseRequested(membership, header, from: from, polite: polite, in: &turn)
+        case .preVote(let membership, let isForced):
+            preVoteRequested(membership, header, from: from, isForced: isForced, in: &turn)
+        case .prepare(let membership, let isForced):
+            promiseRequested(membership, header, from: from, isForced: isForced, in: &turn)
         // Messages from a leader.
         case .accept, .register, .apply, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
             .tombstone, .purge:
@@ -63,7 +63,7 @@ extension PartitionMachine {
                 // The leader has already adopted this membership.
                 adoptIfNewer(membership, in: &turn)
             } else {
-                consider(membership, in: &turn)
+                handleMembership(membership, in: &turn)
             }
         // Responses to a candidate or a leader.
         case .preVoteGranted:
@@ -127,7 +127,7 @@ extension PartitionMachine {
 
     private mutating func recordContact(leader from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         guard from != replica.me else { return }
-        (heardAt, expiredCandidacies) = (turn.now, 0)
+        (lastLeaderContactAt, expiredCandidacies) = (turn.now, 0)
         if candidacy?.phase == .preVoting { candidacy = nil }
         let timeout = replica.settings.electionTimeout
         electionAt = turn.now + timeout + random.below(timeout / 2)
@@ -217,10 +217,10 @@ extension PartitionMachine {
     // MARK: - Responding to candidates
 
     private mutating func preVoteRequested(
-        _ membership: Membership, _ header: Header, from: NodeID, polite: Bool,
+        _ membership: Membership, _ header: Header, from: NodeID, isForced: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        consider(membership, in: &turn)
+        handleMembership(membership, in: &turn)
         let state = replica.state
         guard header.epoch <= state.membership.epoch else { return }
         guard header.epoch == state.membership.epoch else {
@@ -228,18 +228,18 @@ extension PartitionMachine {
         }
         guard replica.electorate.index(of: from) != nil, replica.isMember else { return }
         guard header.ballot > state.promised else { return replica.reject(.ballot, to: from, header, in: &turn) }
-        guard polite || !hasLiveLeader(besides: from, now: turn.now) else {
+        guard isForced || !hasLiveLeader(besides: from, now: turn.now) else {
             return replica.reject(.leaderAlive, to: from, header, in: &turn)
         }
         turn.send(.preVoteGranted, to: from, header)
     }
 
     private mutating func promiseRequested(
-        _ membership: Membership, _ header: Header, from: NodeID, polite: Bool,
+        _ membership: Membership, _ header: Header, from: NodeID, isForced: Bool,
         in turn: inout Turn<some ReplicaStore>
     ) {
         adoptIfNewer(membership, in: &turn)
-        if header.ballot > replica.state.promised, !polite, hasLiveLeader(besides: from, now: turn.now) {
+        if header.ballot > replica.state.promised, !isForced, hasLiveLeader(besides: from, now: turn.now) {
             return replica.reject(.leaderAlive, to: from, header, in: &turn)
         }
         guard admits(header, from: from, in: &turn) else { return }
@@ -248,7 +248,7 @@ extension PartitionMachine {
         electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
-        if let register = turn.store.register.value, register.isLong {
+        if let register = turn.store.register.value, register.isLarge {
             // This message overtakes the promise, and makes the candidate keep waiting. Older releases ignore it.
             turn.send(.preVoteGranted, to: from, header)
         }
@@ -261,6 +261,6 @@ extension PartitionMachine {
         let timeout = replica.settings.electionTimeout / 2
         if let leadership { return now < leadership.confirmation.confirmedAt + timeout }
         guard let leader, leader != candidate, !replica.lost.contains(leader) else { return false }
-        return now < heardAt + timeout
+        return now < lastLeaderContactAt + timeout
     }
 }

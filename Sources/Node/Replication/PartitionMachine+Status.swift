@@ -23,10 +23,14 @@ extension PartitionMachine {
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
     /// Whether this leader cannot serve any request, because too few members are reachable to learn the keys.
-    public var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
+    public var lacksQuorumToSync: Bool {
+        leadership?.isComplete == false && replica.quorumRejection(isWrite: true) != nil
+    }
 
     /// Whether this leader is repairing a member that has responded since this time.
-    public func isRepairing(since time: UInt64) -> Bool { (leadership?.repair?.workedAt).map { $0 >= time } ?? false }
+    public func isRepairing(since time: UInt64) -> Bool {
+        (leadership?.repair?.lastProgressAt).map { $0 >= time } ?? false
+    }
 
     /// The number of keys that this leader cannot serve, because its record is corrupt and no other member has supplied
     /// an intact one.
@@ -41,13 +45,13 @@ extension PartitionMachine {
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
-        var keepingUp =
-            leadership.keepingUp(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
+        var upToDateMembers =
+            leadership.upToDateMembers(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
             & replica.reachable
         if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isCheckAwaited {
-            keepingUp &= ~replica.mine
+            upToDateMembers &= ~replica.ownBit
         }
-        return electorate.nodes.filter { electorate.bit(of: $0) & keepingUp == 0 }
+        return electorate.nodes.filter { electorate.bit(of: $0) & upToDateMembers == 0 }
     }
 
     /// How many milliseconds this leader's latest proposals have waited for their quorum; 0 unless it leads.
@@ -73,10 +77,10 @@ extension PartitionMachine {
     /// there is none. O(1).
     public var walk: WalkPosition? {
         if let sync = leadership?.sync {
-            return WalkPosition(buckets: sync.walking, after: sync.after, isOver: sync.isWalked)
+            return WalkPosition(buckets: sync.walking, after: sync.after, isFinished: sync.isWalked)
         }
         return leadership?.repair.map { repair in
-            WalkPosition(buckets: repair.walking, after: repair.after, isOver: repair.isWalked)
+            WalkPosition(buckets: repair.walking, after: repair.after, isFinished: repair.isWalked)
         }
     }
 
@@ -107,12 +111,12 @@ public struct WalkPosition: Hashable, Sendable {
     /// The last key that the walk has compared; `nil` at its beginning.
     public var after: Key?
     /// Whether all keys have been compared. Repairs of the differences may still be in flight.
-    public var isOver: Bool
+    public var isFinished: Bool
 
-    public init(buckets: UInt64, after: Key?, isOver: Bool) {
+    public init(buckets: UInt64, after: Key?, isFinished: Bool) {
         self.buckets = buckets
         self.after = after
-        self.isOver = isOver
+        self.isFinished = isFinished
     }
 }
 

@@ -24,13 +24,13 @@ public struct PartitionMachine: Sendable {
 
     var random: SplitMix64
     /// The time of the last contact with a live leader.
-    var heardAt: UInt64
+    var lastLeaderContactAt: UInt64
     /// When to request pre-votes, unless there is contact with a leader before then.
     var electionAt: UInt64
     /// The highest ballot counter in any message so far.
-    var highestSeen: UInt64
+    var highestSeenCounter: UInt64
     /// The highest ballot or epoch that is accepted from a peer.
-    var counterCeiling: UInt64 = CounterRange.plausible
+    var counterCeiling: UInt64 = CounterRange.plausibleLimit
     var leadershipRequestedAt: UInt64
     /// This node's last leadership that has ended; `nil` if that leadership left the tombstone of an expired key
     /// uncommitted.
@@ -44,9 +44,9 @@ public struct PartitionMachine: Sendable {
 
     /// Whether this node, when it leads, releases a transaction's writes with one message. All members must understand
     /// `apply`.
-    public var sendsMarkers: Bool {
-        get { replica.sendsMarkers }
-        set { replica.sendsMarkers = newValue }
+    public var sendsApply: Bool {
+        get { replica.sendsApply }
+        set { replica.sendsApply = newValue }
     }
 
     /// The nodes whose disks are full. A leader does not transfer leadership to them. It rejects queued writes of
@@ -71,9 +71,9 @@ public struct PartitionMachine: Sendable {
     ) {
         replica = ReplicaState(node: node, policy: policy, settings: settings, store: store)
         random = SplitMix64(seed: seed)
-        heardAt = now
+        lastLeaderContactAt = now
         electionAt = now
-        highestSeen = replica.state.promised.counter
+        highestSeenCounter = replica.state.promised.counter
         leadershipRequestedAt = now
         scheduleElection(now: now, first: true)
     }
@@ -93,7 +93,7 @@ public struct PartitionMachine: Sendable {
         case .cancelAll(let ids):
             leadership?.cancel(ids, electorate: replica.electorate, in: &turn)
         case .membership(let membership):
-            consider(membership, in: &turn)
+            handleMembership(membership, in: &turn)
         case .fence(let epoch):
             raiseFence(to: epoch)
         case .versionFloor(let counter):
@@ -103,7 +103,7 @@ public struct PartitionMachine: Sendable {
         case .peerLost(let node):
             peerLost(node, in: &turn)
         case .peerBack(let node):
-            replica.regain(node)
+            replica.markConnected(node)
             leadership?.resendSoon()
         case .corruptRecord(let key):
             // A leader settles the key immediately, as if a client had requested it. A follower need not do anything,
@@ -123,10 +123,10 @@ public struct PartitionMachine: Sendable {
         case .disk(let isFull):
             replica.diskIsFull = isFull
         case .leaving(let nodes):
-            replica.leavers = nodes
-        case .repair(let isAllowed, let isCalm):
+            replica.stoppingNodes = nodes
+        case .repair(let isAllowed, let hasNoClientLoad):
             replica.mayBeginRepair = isAllowed
-            replica.isCalm = isCalm
+            replica.hasNoClientLoad = hasNoClientLoad
         case .tick:
             tick(in: &turn)
         case .turnEnd:
@@ -137,7 +137,7 @@ public struct PartitionMachine: Sendable {
             resign(in: &turn)
         }
         if replica.integrity.save(in: &turn.store) {
-            replica.keepsLeadUntil = 0
+            replica.keepsLeadershipUntil = 0
             turn.output.statusChanged = true
         }
     }
@@ -162,10 +162,10 @@ public struct PartitionMachine: Sendable {
         }
         // This leader could transfer leadership only after its sync, but has no disk space for the sync. It resigns, so
         // that a member with free space is elected.
-        if leadership?.lacksSpaceToSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
+        if leadership?.lacksDiskSpaceForSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
             return resign(in: &turn)
         }
-        leadership?.lacksSpaceToSync = false
+        leadership?.lacksDiskSpaceForSync = false
         leadership?.tick(of: &replica, in: &turn)
         closeIfDrained(in: &turn)
     }
@@ -181,7 +181,7 @@ public struct PartitionMachine: Sendable {
     }
 
     private mutating func peerLost(_ node: NodeID, in turn: inout Turn<some ReplicaStore>) {
-        guard replica.lose(node), replica.electorate.index(of: node) != nil else { return }
+        guard replica.markDisconnected(node), replica.electorate.index(of: node) != nil else { return }
         if leadership != nil {
             leadership?.lost(node, of: &replica, in: &turn)
         } else if leader == node {

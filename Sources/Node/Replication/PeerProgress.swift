@@ -37,7 +37,7 @@ extension Leadership {
     /// other members are compared with it.
     mutating func markMayLack(_ key: Key, of set: Electorate.Set) {
         let bit = PartitionDigest.bit(of: key)
-        for index in peers.indices where set & ~mine & Electorate.bit(at: index) != 0 {
+        for index in peers.indices where set & ~ownBit & Electorate.bit(at: index) != 0 {
             peers[index].lackingBuckets |= bit
         }
     }
@@ -60,14 +60,14 @@ extension Leadership {
 
     /// Repeats `prepare` to the members that have not promised this leader's ballot, because they do not count towards
     /// a quorum until they have.
-    mutating func askForPromises(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        let reachable = replica.reachable & ~mine
+    mutating func requestPromises(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        let reachable = replica.reachable & ~ownBit
         for (index, node) in replica.electorate.nodes.enumerated() where reachable & Electorate.bit(at: index) != 0 {
             guard !peers[index].hasPromised, turn.now >= peers[index].preparedAt + replica.settings.retransmit else {
                 continue
             }
             peers[index].preparedAt = turn.now
-            replica.send(.prepare(replica.state.membership, polite: true), to: node, in: &turn)
+            replica.send(.prepare(replica.state.membership, isForced: true), to: node, in: &turn)
         }
     }
 }

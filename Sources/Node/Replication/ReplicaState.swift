@@ -19,21 +19,21 @@ struct ReplicaState: Sendable {
     /// update them.
     var backups = BackupScans()
     var verifiesReads = false
-    var sendsMarkers: Bool = false
+    var sendsApply: Bool = false
     /// The number of claims whose versions differed from this replica's although the digests agreed.
     var mismatches: UInt64 = 0
     /// The peers whose connection closed, in ascending order.
     private(set) var lost: [NodeID] = []
     var mayBeginRepair = true
     /// Whether no client requests would have to wait behind a repair's copies.
-    var isCalm = false
+    var hasNoClientLoad = false
     /// Whether the disk is full, so that storing records may take a long time.
     var diskIsFull = false
     var fullNodes: [NodeID] = []
     /// The nodes that are shutting down.
-    var leavers: [NodeID] = []
+    var stoppingNodes: [NodeID] = []
     /// The time until which this node keeps a leadership that it would otherwise transfer.
-    var keepsLeadUntil: UInt64 = 0
+    var keepsLeadershipUntil: UInt64 = 0
     private var lastWalkRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
 
@@ -55,14 +55,15 @@ struct ReplicaState: Sendable {
     }
 
     var isMember: Bool { state.membership.contains(me) }
-    var mine: Electorate.Set { electorate.bit(of: me) }
+    var ownBit: Electorate.Set { electorate.bit(of: me) }
     /// Whether this node should lead only when no other member does.
-    var avoidsLeading: Bool { diskIsFull || leavers.contains(me) || integrity.isQuarantined }
+    var avoidsLeading: Bool { diskIsFull || stoppingNodes.contains(me) || integrity.isQuarantined }
 
     /// Whether other members should run for election first. A node with a full disk defers only if another member has
     /// free space.
     var defersElection: Bool {
-        leavers.contains(me) || integrity.isQuarantined || diskIsFull && withSpace & ~electorate.bit(of: me) != 0
+        stoppingNodes.contains(me) || integrity.isQuarantined
+            || diskIsFull && membersWithSpace & ~electorate.bit(of: me) != 0
     }
     var isAlone: Bool { electorate.nodes.count == 1 }
 
@@ -74,17 +75,17 @@ struct ReplicaState: Sendable {
     }
 
     /// Marks a peer as disconnected. Returns whether it was connected until now.
-    mutating func lose(_ node: NodeID) -> Bool {
+    mutating func markDisconnected(_ node: NodeID) -> Bool {
         guard node != me, !lost.contains(node) else { return false }
         lost.append(node)
         lost.sort()
         return true
     }
 
-    mutating func regain(_ node: NodeID) { lost.removeAll { $0 == node } }
+    mutating func markConnected(_ node: NodeID) { lost.removeAll { $0 == node } }
 
     /// The rejection to return if too few members are reachable; `nil` if there are enough.
-    func quorumRefusal(isWrite: Bool) -> Refusal? {
+    func quorumRejection(isWrite: Bool) -> Refusal? {
         let reachable = lost.isEmpty ? electorate.everyone : reachable
         if isWrite, !electorate.isWriteQuorum(reachable) {
             return .noQuorum(reachable: electorate.count(reachable), required: electorate.writeQuorum)
@@ -108,9 +109,9 @@ struct ReplicaState: Sendable {
         fullNodes.contains(me) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
     }
 
-    var hasQuorumWithSpace: Bool { electorate.isWriteQuorum(withSpace) }
+    var hasQuorumWithSpace: Bool { electorate.isWriteQuorum(membersWithSpace) }
 
-    private var withSpace: Electorate.Set { fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) } }
+    private var membersWithSpace: Electorate.Set { fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) } }
 
     /// The next round number for a request for recent versions, a page of a walk, or a page of copies.
     mutating func newWalkRound() -> UInt64 {

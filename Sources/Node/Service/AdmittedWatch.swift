@@ -8,7 +8,7 @@ package struct AdmittedWatch: Sendable {
 
     let node: any NodeService
     let request: WatchRequest
-    let place: StreamLimit.Place
+    let place: StreamLimit.Permit
     let mayContinue: @Sendable () -> Bool
 
     package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, reader: grant.reader) }
@@ -21,9 +21,9 @@ package struct AdmittedWatch: Sendable {
         request.shortcut = shortcut
         if let take = shortcut?.take { request.shortcut?.take = { [mayContinue] in mayContinue() && take($0) } }
         do {
-            try await node.watch(request) { news in
+            try await node.watch(request) { report in
                 guard mayContinue(), !Task.isCancelled else { throw End() }
-                try await deliver(news)
+                try await deliver(report)
             }
         } catch is End {}
     }

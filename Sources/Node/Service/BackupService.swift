@@ -36,7 +36,7 @@ package final class BackupService: Sendable {
         of partition: Int, _ request: BackupRequest, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> BackupReply {
         try rules.authorize(request.prefix, grant)
-        let id = try await checked(partition)
+        let id = try await validatedPartition(partition)
         try await pages.enter(as: grant)
         defer { pages.leave(as: grant) }
         let reply = await read(id, request, as: grant)
@@ -73,12 +73,12 @@ package final class BackupService: Sendable {
         guard counter <= Self.highestUnprivilegedFloor || grant.rights == .admin else {
             throw ServiceError(.forbidden, "permission denied: raising versions above 2^52 requires admin permission")
         }
-        let id = try await checked(partition)
+        let id = try await validatedPartition(partition)
         if await node.raiseVersions(in: id, to: UInt64(counter)) { return }
         throw ServiceError(.noPartition, "partition \(partition) has no write quorum or no disk space; retry later")
     }
 
-    private func checked(_ partition: Int) async throws(ServiceError) -> PartitionID {
+    private func validatedPartition(_ partition: Int) async throws(ServiceError) -> PartitionID {
         let map = try await map()
         guard map.level >= ClusterLevel.backups else {
             throw ServiceError(

@@ -3,15 +3,15 @@ struct BatchDeadline: Sendable {
     private let end: ContinuousClock.Instant
     /// The latest time at which an operation may start. A write that starts later would probably have an unknown
     /// outcome.
-    private let lastStart: ContinuousClock.Instant
+    private let startCutoff: ContinuousClock.Instant
 
     init(milliseconds: Int, from now: ContinuousClock.Instant) {
         end = now + .milliseconds(milliseconds)
-        lastStart = end - min(.milliseconds(milliseconds) / 10, .milliseconds(100))
+        startCutoff = end - min(.milliseconds(milliseconds) / 10, .milliseconds(100))
     }
 
     /// The timeout of an operation that starts now; `nil` if it is too late to start one.
     func millisecondsForOperation(at now: ContinuousClock.Instant) -> Int? {
-        now < lastStart ? Int(((end - now) / .milliseconds(1)).rounded(.up)) : nil
+        now < startCutoff ? Int(((end - now) / .milliseconds(1)).rounded(.up)) : nil
     }
 }

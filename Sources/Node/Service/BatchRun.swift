@@ -17,7 +17,7 @@ package final class BatchRun: Sendable {
     static let window: Int = 64
     /// After this time without a result, another `window` of operations starts, so that an unavailable partition cannot
     /// hold up the other keys.
-    private static let stall: Duration = .milliseconds(100)
+    private static let stallTimeout: Duration = .milliseconds(100)
 
     private struct State {
         /// The operations that have not started and do not have to wait for another operation.
@@ -28,10 +28,10 @@ package final class BatchRun: Sendable {
         var results: [Result] = []
         var valueBytes: Int = 0
         var isFull: Bool = false
-        var isHurried: Bool = false
+        var deliversEarly: Bool = false
         var consumer: Consumer?
 
-        var hasNews: Bool { unfinished == 0 || isHurried && !results.isEmpty }
+        var canDeliver: Bool { unfinished == 0 || deliversEarly && !results.isEmpty }
 
         /// Counts a value against the response's limit, and returns whether it fits. The first value always fits.
         mutating func admit(valueOf bytes: Int) -> Bool {
@@ -79,7 +79,7 @@ package final class BatchRun: Sendable {
         Task { [weak self, count = operations.count] in
             var unfinished: Int? = count
             while let before = unfinished {
-                try await Task.sleep(for: Self.stall)
+                try await Task.sleep(for: Self.stallTimeout)
                 unfinished = self?.widen(ifUnfinished: before)
             }
         }
@@ -112,18 +112,18 @@ package final class BatchRun: Sendable {
         return (firsts, successors)
     }
 
-    /// Delivers the new results when all operations have finished or, after `hurry`, as soon as any result is
+    /// Delivers the new results when all operations have finished or, after `deliverEarly`, as soon as any result is
     /// available.
     /// - Parameter consumer: called once, on any thread. It must not block.
     package func takeResults(_ consumer: @escaping Consumer) { update { $0.consumer = consumer } }
 
     /// Stops holding results back for the slowest operation.
-    package func hurry() { update { $0.isHurried = true } }
+    package func deliverEarly() { update { $0.deliversEarly = true } }
 
     private func update(_ change: (inout State) -> Void) {
         let delivery: (consumer: Consumer, results: [Result], isLast: Bool)? = state.locked { state in
             change(&state)
-            guard state.hasNews, let consumer = state.consumer.take() else { return nil }
+            guard state.canDeliver, let consumer = state.consumer.take() else { return nil }
             return (consumer, exchange(&state.results, with: []), state.unfinished == 0)
         }
         if let delivery { delivery.consumer(delivery.results, delivery.isLast) }

@@ -269,8 +269,10 @@ public final class KeyService: Sendable {
             // The controller tries the next node when it receives this code.
             throw ServiceError(.notReady, "\(name) cannot serve watches: \(condition.message). Use another node")
         }
-        let place: StreamLimit.Place
-        do { place = try watches.takePlace(for: grant) } catch { throw ServiceError(.tooManyStreams, error.message) }
+        let place: StreamLimit.Permit
+        do { place = try watches.acquirePermit(for: grant) } catch {
+            throw ServiceError(.tooManyStreams, error.message)
+        }
         return AdmittedWatch(node: node, request: request, place: place) {
             !self.isStopping.load(ordering: .relaxed) && isStillGranted()
         }

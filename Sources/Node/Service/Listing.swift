@@ -57,7 +57,7 @@ package struct Listing: Sendable {
                     return
                 }
                 valueBytes += bytes
-                entries.append(cut(entry))
+                entries.append(truncate(entry))
                 after = entry.key
                 continue
             }
@@ -69,7 +69,7 @@ package struct Listing: Sendable {
         if let reach = page.reach { after = max(after ?? reach, reach) }
     }
 
-    private mutating func cut(_ entry: ListReply.Entry) -> ListReply.Entry {
+    private mutating func truncate(_ entry: ListReply.Entry) -> ListReply.Entry {
         sizes.append(entry.record.value?.count ?? 0)
         guard let preview, let value = entry.record.value, value.count > preview else { return entry }
         // Avoids cutting inside a UTF-8 character, which has up to four bytes, so that truncated text stays valid.

@@ -42,9 +42,9 @@ struct PrefixScan: Sendable {
     /// other clients.
     private let scans: ReadQueue
     /// No page starts after this time. It is early because clients give up on a read long before its timeout.
-    private let lastPage: ContinuousClock.Instant
+    private let pageCutoff: ContinuousClock.Instant
     /// No delete starts after this time, because a delete that times out has an unknown outcome.
-    private let lastDelete: ContinuousClock.Instant
+    private let deleteCutoff: ContinuousClock.Instant
     private let deadline: ContinuousClock.Instant
 
     /// - Parameter timeout: in milliseconds.
@@ -54,8 +54,8 @@ struct PrefixScan: Sendable {
         self.prefix = prefix
         self.scans = scans
         self.range = range
-        lastPage = now + limit / 5
-        lastDelete = now + limit / 2
+        pageCutoff = now + limit / 5
+        deleteCutoff = now + limit / 2
         deadline = now + limit
     }
 
@@ -111,7 +111,7 @@ struct PrefixScan: Sendable {
             } else {
                 progress.isComplete = true
             }
-        } while !progress.isComplete && ContinuousClock.now < lastPage && !Task.isCancelled
+        } while !progress.isComplete && ContinuousClock.now < pageCutoff && !Task.isCancelled
         return (progress, nil)
     }
 
@@ -133,7 +133,7 @@ struct PrefixScan: Sendable {
             var outcomes = [Outcome](repeating: .refused(.timeout), count: entries.count)
             for (index, entry) in entries.enumerated() {
                 if index >= concurrency, let (done, outcome) = await group.next() { outcomes[done] = outcome }
-                guard ContinuousClock.now < lastDelete else { break }
+                guard ContinuousClock.now < deleteCutoff else { break }
                 group.addTask { (index, await delete(entry)) }
             }
             for await (done, outcome) in group { outcomes[done] = outcome }
@@ -164,7 +164,7 @@ struct PrefixScan: Sendable {
             case .conditionFailed(current: _?) where condition != .present:
                 condition = .present
             // A full disk or write buffer accepts more deletes after its next flush.
-            case .refused where ContinuousClock.now + Self.retryInterval < lastDelete:
+            case .refused where ContinuousClock.now + Self.retryInterval < deleteCutoff:
                 do { try await Task.sleep(for: Self.retryInterval) } catch { return outcome }
             default:
                 return outcome

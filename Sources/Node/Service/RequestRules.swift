@@ -9,7 +9,7 @@ final class RequestRules: Sendable {
     private static let clockTolerance: UInt64 = 3_600_000
     /// The longest TTL of a probe's key, in milliseconds. Backups omit the keys of probes, so no long-lived data may be
     /// stored under their prefix.
-    private static let longestProbeLife: UInt64 = 200_000
+    private static let maximumProbeTTLMilliseconds: UInt64 = 200_000
     private static let reservedPrefix = ServiceError(
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
 
@@ -129,7 +129,9 @@ final class RequestRules: Sendable {
                     .valueTooLarge,
                     "the value is too large: it has \(value.count) bytes, and the limit is \(limit)")
             }
-            if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.longestProbeLife { throw Self.reservedPrefix }
+            if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.maximumProbeTTLMilliseconds {
+                throw Self.reservedPrefix
+            }
             if expiresAt == Operation.keptExpiry {
                 try require(level: ClusterLevel.keptExpiry, "keep_ttl is not available in batches and transactions")
             } else if expiresAt != 0 {

@@ -8,7 +8,7 @@ struct SessionRun: Sendable {
     /// The number of operations that start together.
     private static let window: Int = 128
     /// Another window starts at this interval, so that an unavailable partition cannot hold up the other keys.
-    private static let widening: Duration = .milliseconds(50)
+    private static let windowInterval: Duration = .milliseconds(50)
 
     let node: any NodeService
     /// The expiry time for puts and renewals, in milliseconds since 1970.
@@ -33,7 +33,7 @@ struct SessionRun: Sendable {
                 guard finished == nil, !unstarted.isEmpty else { continue }
                 tasks.addTask {
                     // Cancellation only ends the wait early.
-                    try? await Task.sleep(for: Self.widening)
+                    try? await Task.sleep(for: Self.windowInterval)
                     return nil
                 }
             }
@@ -53,7 +53,7 @@ struct SessionRun: Sendable {
         switch operation {
         case .put(let key, let value):
             let receipt = SessionReceipt(value: value, expiresAt: expiresAt)
-            return await write(.put(key, value: value, expiresAt: expiresAt, .none), giving: .held(receipt))
+            return await write(.put(key, value: value, expiresAt: expiresAt, .none), onSuccess: .held(receipt))
         case .renew(let key, let receipt):
             return await ifHeld(key, by: receipt) { value, version in
                 let renewed: SessionReceipt = receipt.renewed(until: expiresAt)
@@ -61,10 +61,10 @@ struct SessionRun: Sendable {
                 let condition: Condition =
                     node.level >= ClusterLevel.silentRenewals ? .renewal(version) : .version([version])
                 return await write(
-                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), giving: .held(renewed))
+                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), onSuccess: .held(renewed))
             }
         case .delete(let key, let receipt):
-            return await ifHeld(key, by: receipt) { await write(.delete(key, .version([$1])), giving: .deleted) }
+            return await ifHeld(key, by: receipt) { await write(.delete(key, .version([$1])), onSuccess: .deleted) }
         }
     }
 
@@ -85,7 +85,7 @@ struct SessionRun: Sendable {
         return .failed(OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader))
     }
 
-    private func write(_ operation: Operation, giving success: SessionResult) async -> SessionResult? {
+    private func write(_ operation: Operation, onSuccess success: SessionResult) async -> SessionResult? {
         let result: OperationResult = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
         switch result.outcome {
         case .written: return success

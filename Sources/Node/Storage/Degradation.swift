@@ -10,7 +10,7 @@ struct Degradation {
     private var flushDegradation: StorageError?
     /// The error while the backend hangs in a batch, as of the last `detectHang`.
     private(set) var hangDegradation: StorageError?
-    private var lowDegradation: StorageError?
+    private var lowSpaceDegradation: StorageError?
     /// The peak size of the backend's data since the disk became low on space.
     private var peakStoredBytes: UInt64 = 0
     /// Whether the disk is still low on space although more than half of the data has been deleted.
@@ -19,7 +19,7 @@ struct Degradation {
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
     /// The backend's notice at the last call of `NodeStorage.statistics`.
     private var backendDegradation: StorageError?
-    private var lookedForHangMilliseconds: UInt64 = 0
+    private var lastHangCheckMilliseconds: UInt64 = 0
 
     /// Whether the disk is short of inodes, but not of bytes.
     var hasFewInodes = false
@@ -29,14 +29,14 @@ struct Degradation {
     /// Whether there is any reason. This is checked for every write, and is inlined so that it does not copy the
     /// errors.
     @inline(__always) var hasReason: Bool {
-        journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowDegradation != nil
+        journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowSpaceDegradation != nil
             || oversized != nil || backendDegradation != nil
     }
 
     /// The reason that takes precedence, if there is any.
     func reason(isBallastShort: Bool) -> StorageError? {
         journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
-            ?? lowDegradation ?? oversized?.error ?? backendDegradation
+            ?? lowSpaceDegradation ?? oversized?.error ?? backendDegradation
     }
 
     func reasonBesidesHang(isBallastShort: Bool) -> StorageError? {
@@ -46,10 +46,10 @@ struct Degradation {
     func isDiskLow(isBallastShort: Bool) -> Bool {
         guard journalDegradation == nil else { return false }
         if let flushDegradation { return flushDegradation.code == .full }
-        return lowDegradation != nil || oversized != nil || isBallastShort
+        return lowSpaceDegradation != nil || oversized != nil || isBallastShort
     }
 
-    var isJournalRejected: Bool { journalDegradation != nil }
+    var isJournalBlocked: Bool { journalDegradation != nil }
 
     /// Why the current flush has failed, if it has.
     var flushFailure: StorageError.Code? { flushDegradation?.code }
@@ -74,12 +74,12 @@ struct Degradation {
     /// not have that much space even when empty.
     /// - Parameter stored: the size of the backend's data, in bytes.
     mutating func noteSpace(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
-        peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
+        peakStoredBytes = lowSpaceDegradation == nil ? stored : max(peakStoredBytes, stored)
         let hasShrunk = stored < peakStoredBytes / 2
         let needed = hasShrunk ? reserve : Self.resumingBytes(reserve: reserve)
         isLowAfterDeletes = hasShrunk && bytes < needed
-        if bytes < (lowDegradation == nil ? reserve : needed) {
-            lowDegradation = StorageError(
+        if bytes < (lowSpaceDegradation == nil ? reserve : needed) {
+            lowSpaceDegradation = StorageError(
                 .full,
                 """
                 the disk is nearly full: \(bytes >> 20) MiB are free, and writes resume at \
@@ -87,7 +87,7 @@ struct Degradation {
                 delete keys (some plugins then need kv backend compact), or lower limits.disk_reserve_bytes
                 """, path: path)
         } else {
-            lowDegradation = nil
+            lowSpaceDegradation = nil
         }
     }
 
@@ -105,10 +105,10 @@ struct Degradation {
     /// or an error.
     /// - Parameter batchDuration: returns how long the current batch has been running. It takes the flusher's lock, so
     ///   it is not called on every tick.
-    mutating func detectHang(nowMilliseconds: UInt64, longestBatch: Duration, batchDuration: () -> Duration?) {
-        guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }
-        lookedForHangMilliseconds = nowMilliseconds
-        guard let time = batchDuration(), time > longestBatch else { return hangDegradation = nil }
+    mutating func detectHang(nowMilliseconds: UInt64, batchTimeout: Duration, batchDuration: () -> Duration?) {
+        guard nowMilliseconds >= lastHangCheckMilliseconds + 500 else { return }
+        lastHangCheckMilliseconds = nowMilliseconds
+        guard let time = batchDuration(), time > batchTimeout else { return hangDegradation = nil }
         guard hangDegradation == nil else { return }
         hangDegradation = StorageError(
             .inUse,

@@ -45,11 +45,12 @@ extension NodeStorage {
     /// ms.
     public func tick(nowMilliseconds now: UInt64) {
         schedule.tick(nowMilliseconds: now, appended: appended)
-        backlogWithSpace = diskCondition == .writable ? view.journalBytes : min(backlogWithSpace, view.journalBytes)
+        unflushedBytesBeforeFull =
+            diskCondition == .writable ? view.journalBytes : min(unflushedBytesBeforeFull, view.journalBytes)
         startFlushIfDue()
         pauseScrubIfBusy()
         degradations.expire(nowMilliseconds: nowMilliseconds)
-        degradations.detectHang(nowMilliseconds: nowMilliseconds, longestBatch: longestBatch) { flusher.batchDuration }
+        degradations.detectHang(nowMilliseconds: nowMilliseconds, batchTimeout: batchTimeout) { flusher.batchDuration }
         view.prefetcher.tick(now: now)
     }
 
@@ -61,22 +62,23 @@ extension NodeStorage {
     /// The pauses also leave most of the time to the journal and to clients.
     func startFlushIfDue() {
         guard failure == nil, !isStopped else { return }
-        let isStuck = takeBackStuckFlush()
+        let isStuck = mergeBlockedFlush()
         let hasManyChanges =
             view.active.bytes > settings.overlayLimitBytes / 4 || view.active.journalBytes > settings.overlayLimitBytes
             || isAheadOfFreeSpace
         guard !view.isFlushing else {
             if hasManyChanges {
-                flusher.hurry(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
+                flusher.raiseUrgency(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
             } else if schedule.isQuiet {
                 // No client is waiting for the journal, so the disk need not be kept free for it.
-                flusher.hurry(.high)
+                flusher.raiseUrgency(.high)
             }
             return
         }
         guard !view.active.isEmpty, view.unsettled.isEmpty else { return }
         // On a full disk, changes are not left to accumulate, because the space that deletes free is needed now.
-        guard isStuck || hasManyChanges || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil)
+        guard
+            isStuck || hasManyChanges || schedule.isDue && (!schedule.isAccumulating || isDiskLow || degradation != nil)
         else {
             return
         }
@@ -90,13 +92,13 @@ extension NodeStorage {
     /// space. This happens only when all changes are durable in the journal. The merged flush then begins immediately,
     /// because the journal may need a segment that only a flush can release.
     /// - Returns: whether there was such a flush.
-    private func takeBackStuckFlush() -> Bool {
+    private func mergeBlockedFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
             !view.active.isEmpty, view.unsettled.isEmpty,
             // Merge early if there are many deletes, so that they do not use up the journal's space before freeing any.
-            schedule.mayTakeBack || view.active.journalBytes >= reserveUnit, flusher.takeBack()
+            schedule.mayMergeFlush || view.active.journalBytes >= reserveUnit, flusher.withdrawJob()
         else { return false }
-        view.takeBackFlush()
+        view.cancelFlush()
         return true
     }
 
@@ -139,7 +141,7 @@ extension NodeStorage {
 
     private func finishFlush(at position: UInt64) {
         guard view.isFlushing else { return }
-        schedule.finishFlush(rested: flusher.rested)
+        schedule.finishFlush(pausedMilliseconds: flusher.pausedMilliseconds)
         // Partitions are marked after the flush and not at the put, because the expiry search reads the backend, which
         // did not have the values until now.
         for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
@@ -147,7 +149,7 @@ extension NodeStorage {
         flushed = position
         flushFlag.set(false)
         degradations.noteFlush(nil)
-        noticeLowDisk()
+        checkForLowDisk()
         journal.release(upTo: position)
     }
 }

@@ -51,7 +51,7 @@ extension NodeStorage {
         SpacePolicy(
             disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
             backlog: !isAheadOfFreeSpace ? .below : isFarAheadOfFreeSpace ? .farOver : .over,
-            isFlushBlocked: degradations.isBackendBlocked, takesDeletesOnly: takesDeletesOnly,
+            isFlushBlocked: degradations.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
             space: bytes > reserveUnit / 2 ? freeSpace : nil)
     }
 
@@ -63,7 +63,8 @@ extension NodeStorage {
             free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
             unflushed: view.journalBytes, unwritten: stagedBytes - files.entryBytes, allocated: files.allocatedSpace,
             journalReserve: files.reserveSpace, reserveCapacity: files.reserveCapacity,
-            takenWhileFull: view.journalBytes - backlogWithSpace, ballast: space.ballastBytes, ballastFile: reserveUnit,
+            acceptedWhileFull: view.journalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
+            ballastFile: reserveUnit,
             usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
     }
 
@@ -92,14 +93,14 @@ extension NodeStorage {
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
 
     /// Whether peers' values should wait, because the rest of the ballast is reserved for deletes.
-    public var takesDeletesOnly: Bool { directory.ballast.isHalved }
+    public var acceptsDeletesOnly: Bool { directory.ballast.isHalfUsed }
 
     /// Whether the journal is waiting for a full or read-only disk to accept writes again.
-    public var isJournalRejected: Bool { degradations.isJournalRejected }
+    public var isJournalBlocked: Bool { degradations.isJournalBlocked }
 
     /// How long the backend has been working on a batch that exceeded its timeout; `nil` when there is no such batch.
     public var flushStallMilliseconds: UInt64? {
-        guard let time = flusher.batchDuration, time > longestBatch else { return nil }
+        guard let time = flusher.batchDuration, time > batchTimeout else { return nil }
         return UInt64(time / .milliseconds(1))
     }
 
@@ -140,7 +141,7 @@ extension NodeStorage {
 
     /// Checks whether free space has dropped below the disk reserve. Call this after a flush, which measures the free
     /// space, because a burst of writes can use up the reserve between two calls of `statistics`.
-    func noticeLowDisk() {
+    func checkForLowDisk() {
         guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.space else { return }
         let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
         if bytes < diskReserve { degradations.noteSpace(bytes, reserve: diskReserve) }

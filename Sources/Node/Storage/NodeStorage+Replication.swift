@@ -25,7 +25,7 @@ extension NodeStorage {
     /// The partition's keys in the overlay, whose current state the backend may lack, unordered and without duplicates.
     /// Each key has the version that `read` returns, or `nil` if it has no record. After a restart, these are the keys
     /// that were replayed from the journal. O(the partition's keys in the overlay).
-    public func overlaid(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
+    public func overlayKeys(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
         let index = Int(partition.rawValue)
         let active = view.active.partitions[index]
         let older = active.isWiped ? [] : view.flushing.partitions[index].entries.all

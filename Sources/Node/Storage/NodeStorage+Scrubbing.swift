@@ -3,18 +3,19 @@ import Synchronization
 
 /// Signals to other threads whether the flusher may be working.
 final class FlushFlag: Sendable {
-    private let isUp: Atomic<Bool>
+    private let flag: Atomic<Bool>
 
-    init(_ isUp: Bool) { self.isUp = Atomic(isUp) }
+    init(_ flag: Bool) { self.flag = Atomic(flag) }
 
-    func set(_ value: Bool) { isUp.store(value, ordering: .sequentiallyConsistent) }
-    var value: Bool { isUp.load(ordering: .sequentiallyConsistent) }
+    func set(_ value: Bool) { flag.store(value, ordering: .sequentiallyConsistent) }
+    var value: Bool { flag.load(ordering: .sequentiallyConsistent) }
 }
 
 extension NodeStorage {
     /// Creates the scrub's thread. Returns `nil` if scrubbing is turned off.
     static func makeScrub(
-        _ backend: any StorageBackend, partitions: Int, settings: Settings, sign: FlushFlag, driver: WorkerDriver,
+        _ backend: any StorageBackend, partitions: Int, settings: Settings, flushInProgress: FlushFlag,
+        driver: WorkerDriver,
         clock: NodeClock, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) -> ScrubThread? {
         guard settings.scrubBytesPerSecond > 0 else { return nil }
@@ -23,7 +24,7 @@ extension NodeStorage {
             seed: settings.seed,
             limits: Scrubber.Limits(
                 bytesPerSecond: settings.scrubBytesPerSecond, passMilliseconds: settings.scrubPassMilliseconds),
-            isFlushing: { sign.value }, report: notify)
+            isFlushing: { flushInProgress.value }, report: notify)
         let start = clock.monotonicMilliseconds()
         return try ScrubThread(scrubber, driver: driver) { clock.monotonicMilliseconds() - start }
     }

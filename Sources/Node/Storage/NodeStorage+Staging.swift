@@ -73,11 +73,11 @@ extension NodeStorage {
 
     /// Stores or removes a value of the node's own metadata, of at most 1 MiB. `name` has 1 to 64 bytes of `a-z0-9_`
     /// and doesn't start with `storage_`.
-    public func saveNode(_ name: String, _ bytes: [UInt8]?) {
+    public func saveNodeMetadata(_ name: String, _ bytes: [UInt8]?) {
         precondition(
             (1...64).contains(name.utf8.count) && !name.hasPrefix(StorageCheckpoint.reservedPrefix),
             "not a name for the node's metadata: \(name)")
-        view.saveNode(name, bytes)
+        view.saveNodeMetadata(name, bytes)
         stage { $0.append(node: name, bytes) }
     }
 

@@ -55,7 +55,8 @@ extension NodeStorage {
         while let partition = view.unsettled.keys.first { _ = try view.settle(PartitionID(UInt16(partition))) }
         let job = makeJob()
         try job.run(
-            backend, relieve: { [directory] _, holdsValues in directory.ballast.give(keepingHalf: holdsValues) })
+            backend, freeBallast: { [directory] _, holdsValues in directory.ballast.freeSome(keepingHalf: holdsValues) }
+        )
         flushed = job.checkpoint.position
         _ = view.endFlush()
     }

@@ -116,10 +116,10 @@ public final class NodeStorage {
     var reusableBytes = 0
     var moveSpace = MoveSpace()
     /// The number of unflushed bytes that were accepted before the disk became full.
-    var backlogWithSpace = 0
+    var unflushedBytesBeforeFull = 0
     /// The time after which a backend batch is considered hung. By default a batch has at most 512 records, or 4,096 at
     /// the highest urgency (`FlushPacing.growth`), so no working disk takes this long.
-    var longestBatch = Duration.seconds(5)
+    var batchTimeout = Duration.seconds(5)
     /// Whether the disk is full or has less free space than `Settings.reserveBytes`, but the journal still accepts
     /// entries. Writes that add data should then be rejected, to leave space for deletes and repairs. `statistics`
     /// updates this state, which clears when free space reaches 125% of the reserve.
@@ -135,7 +135,7 @@ public final class NodeStorage {
     /// The cluster level to which the data directory has been raised since it was opened, if any.
     var raisedLevel: Int?
     /// The partitions in which the backend was found at startup to have lost or reverted data.
-    public let changedPartitions: [PartitionID]
+    public let inconsistentPartitions: [PartitionID]
     /// The manifest as of the start of the latest flush.
     var manifest: StorageManifest
 
@@ -192,19 +192,20 @@ public final class NodeStorage {
         let recovered = try opening.replay(directory.journal, segmentBytes: settings.segmentBytes)
         view = opening.view
         manifest = StorageManifest(opening.view)
-        changedPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
+        inconsistentPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
         let ballast = directory.ballast
         ballast.measureFreeSpace()
-        let core = try Journal(
+        let recoveredJournal = try Journal(
             recovered, segmentBytes: settings.segmentBytes,
             reserveLengths: settings.reserves.journalLengths(volume: ballast.space?.volume ?? 0),
-            unit: ballast.pieceBytes, clock: clock, relieve: { ballast.give() })
-        appended = core.durable
-        durable = core.durable
-        flushed = opening.applied ?? core.durable
-        frame = JournalFrame(firstPosition: core.durable + 1)
+            unit: ballast.pieceBytes, clock: clock, freeBallast: { ballast.freeSome() })
+        appended = recoveredJournal.durable
+        durable = recoveredJournal.durable
+        flushed = opening.applied ?? recoveredJournal.durable
+        frame = JournalFrame(firstPosition: recoveredJournal.durable + 1)
         journal = try JournalThread(
-            core, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast, notify: notify)
+            recoveredJournal, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,
+            notify: notify)
         do {
             flusher = try FlusherThread(
                 backend, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,
@@ -218,7 +219,8 @@ public final class NodeStorage {
         do {
             search = try ExpirySearch(backend, partitions: partitions, driver: driver, clock: clock, report: notify)
             scrub = try NodeStorage.makeScrub(
-                backend, partitions: partitions, settings: settings, sign: flushFlag, driver: driver, clock: clock,
+                backend, partitions: partitions, settings: settings, flushInProgress: flushFlag, driver: driver,
+                clock: clock,
                 notify: notify)
         } catch {
             search?.finish()

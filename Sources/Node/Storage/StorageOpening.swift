@@ -194,7 +194,7 @@ struct StorageOpening {
             view.save(partition, register)
             return nil
         case .node(let name, let bytes):
-            view.saveNode(name, bytes)
+            view.saveNodeMetadata(name, bytes)
         }
         return entry.partition.map { Int($0.rawValue) }
     }

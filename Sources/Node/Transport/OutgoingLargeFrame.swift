@@ -57,7 +57,7 @@ struct OutgoingLargeFrame {
         total = rest.readableBytes
     }
 
-    var isOver: Bool { rest.readableBytes == 0 }
+    var isFinished: Bool { rest.readableBytes == 0 }
 
     /// The buffers to write next, in order.
     mutating func next(allocator: ByteBufferAllocator) -> [ByteBuffer] {

@@ -14,7 +14,7 @@ public enum PeerCodec {
     /// value.
     public static let maximumFrameLength = 80 << 20
     /// The maximum frame length before both sides are identified.
-    static let maximumGreetingLength = 4096
+    static let maximumHandshakeLength = 4096
     /// The length at which a frame takes no further messages, so that a receiver can process one frame while the next
     /// is in transit.
     static let targetFrameLength = 256 << 10

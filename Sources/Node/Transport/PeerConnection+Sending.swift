@@ -11,18 +11,18 @@ extension PeerConnection {
         /// The buffer of the last frame. Its memory is reused for the next frame if the channel has finished sending
         /// it.
         fileprivate var spare = ByteBuffer()
-        fileprivate var parcel: OutgoingLargeFrame?
+        fileprivate var largeFrame: OutgoingLargeFrame?
         /// The number of parts of the large frame that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsent = 0
-        /// Whether `drain` is running. `hasSpace` records whether the kernel accepted a part during that run.
+        /// Whether `drain` is running. `hasSentPart` records whether the kernel accepted a part during that run.
         fileprivate var isBusy = false
-        fileprivate var hasSpace = false
+        fileprivate var hasSentPart = false
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var left: Int { waiting.count - position }
 
         /// Whether a frame is partly sent, so that nothing else can be sent.
-        var isInsideFrame: Bool { parcel?.isWhole == true }
+        var isInsideFrame: Bool { largeFrame?.isWhole == true }
     }
 
     /// The maximum number of parts of a large message in the channel, because small messages must wait behind them.
@@ -52,7 +52,7 @@ extension PeerConnection {
         sending.isBusy = true
         var parts = 0
         repeat {
-            sending.hasSpace = false
+            sending.hasSentPart = false
             while !isClosed, channel.isWritable, parts < Self.partsPerTurn {
                 let hasWritten = sending.isInsideFrame ? false : writeMessages()
                 guard writePart() || hasWritten else { break }
@@ -60,7 +60,7 @@ extension PeerConnection {
                 // With TLS, the channel's writability reflects only the data that has been flushed.
                 channel.flush()
             }
-        } while sending.hasSpace && parts < Self.partsPerTurn
+        } while sending.hasSentPart && parts < Self.partsPerTurn
         sending.isBusy = false
         if parts == Self.partsPerTurn { channel.eventLoop.assumeIsolated().execute { self.drain() } }
     }
@@ -79,7 +79,7 @@ extension PeerConnection {
         outbox.release(measured + messages * MemoryLayout<PeerMessage>.stride)
         keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
-        hub.counted(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
+        hub.countTraffic(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
         return true
     }
@@ -87,24 +87,25 @@ extension PeerConnection {
     /// Writes the next part of a large message. Returns `false` if none is queued, or too many parts are still unsent.
     private func writePart() -> Bool {
         guard let outbox, sending.unsent < Self.maximumUnsent else { return false }
-        if sending.parcel == nil {
+        if sending.largeFrame == nil {
             guard let message = outbox.takeLarge() else { return false }
             encodeLarge(message)
             return true
         }
-        guard let buffers = sending.parcel?.next(allocator: channel.allocator), let last = buffers.last,
-            let parcel = sending.parcel
+        guard let buffers = sending.largeFrame?.next(allocator: channel.allocator), let last = buffers.last,
+            let largeFrame = sending.largeFrame
         else { return false }
         for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
         sending.unsent += 1
         channel.write(last).assumeIsolated().whenComplete { _ in self.partWasSent() }
         keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
-        hub.counted(
-            sentFrames: !parcel.isWhole || parcel.isOver ? 1 : 0, bytes: buffers.reduce(0) { $0 + $1.readableBytes },
-            messages: parcel.isOver ? 1 : 0)
-        if parcel.isOver {
-            sending.parcel = nil
+        hub.countTraffic(
+            sentFrames: !largeFrame.isWhole || largeFrame.isFinished ? 1 : 0,
+            bytes: buffers.reduce(0) { $0 + $1.readableBytes },
+            messages: largeFrame.isFinished ? 1 : 0)
+        if largeFrame.isFinished {
+            sending.largeFrame = nil
             outbox.releaseLarge()
         }
         return true
@@ -119,13 +120,13 @@ extension PeerConnection {
             return PeerCodec.frame(of: [message], from: &position, allocator: allocator)?.buffer
         } then: { [self] frame in
             guard !isClosed, let frame else { return }
-            sending.parcel = OutgoingLargeFrame(frame, isWhole: hub.level < ClusterLevel.pieces)
+            sending.largeFrame = OutgoingLargeFrame(frame, isWhole: hub.level < ClusterLevel.pieces)
             drain()
         }
     }
 
     private func partWasSent() {
         sending.unsent = max(0, sending.unsent - 1)
-        if sending.isBusy { sending.hasSpace = true } else { drain() }
+        if sending.isBusy { sending.hasSentPart = true } else { drain() }
     }
 }

@@ -93,7 +93,7 @@ final class PeerConnection: ChannelInboundHandler {
         guard let length = unread.getInteger(at: unread.readerIndex, endianness: .little, as: UInt32.self) else {
             return false
         }
-        let limit = isEstablished ? PeerCodec.maximumFrameLength : PeerCodec.maximumGreetingLength
+        let limit = isEstablished ? PeerCodec.maximumFrameLength : PeerCodec.maximumHandshakeLength
         guard length >= 1, length <= limit else { throw .frameLength(length) }
         guard unread.readableBytes >= 4 + Int(length) else {
             // The buffer grows to the frame's length in one step, so that a large frame is not copied repeatedly.
@@ -115,7 +115,7 @@ final class PeerConnection: ChannelInboundHandler {
             try takeMessages(frame)
         case (.piece, .accepted, true):
             keepAlive.hasCarriedMessages = true
-            hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
+            hub.countTraffic(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
             if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
         case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
         case (.ping, .accepted, false): break
@@ -152,7 +152,7 @@ final class PeerConnection: ChannelInboundHandler {
         let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
             try PeerCodec.decode(bytes, into: &received)
         }
-        hub.counted(
+        hub.countTraffic(
             frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, corrupt: corrupt)
     }
 
@@ -175,7 +175,7 @@ final class PeerConnection: ChannelInboundHandler {
             defer { if !isClosed, !undecoded.isEmpty { decodeLarge(undecoded.removeFirst()) } }
             switch result {
             case .success((let messages, let corrupt)):
-                hub.counted(messages: messages.count, corrupt: corrupt)
+                hub.countTraffic(messages: messages.count, corrupt: corrupt)
                 hub.received(messages, on: self)
             case .failure(let error): hub.malformed(self, error)
             }
@@ -192,7 +192,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     /// Closes the connection. The hub is notified immediately, and later input is ignored. If there is a reason, it is
     /// sent to the other side first.
-    func close(saying reason: String? = nil) {
+    func close(sendingReason reason: String? = nil) {
         guard !isClosed else { return }
         deliver()
         guard !isClosed else { return }

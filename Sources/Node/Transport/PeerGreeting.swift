@@ -105,9 +105,9 @@ enum PeerControlFrame {
     static let largePings: ByteBuffer = {
         var buffer = ByteBuffer()
         for _ in 0..<3 {
-            buffer.writeInteger(UInt32(PeerCodec.maximumGreetingLength), endianness: .little)
+            buffer.writeInteger(UInt32(PeerCodec.maximumHandshakeLength), endianness: .little)
             buffer.writeInteger(PeerFrameKind.ping.rawValue)
-            buffer.writeRepeatingByte(0, count: PeerCodec.maximumGreetingLength - 1)
+            buffer.writeRepeatingByte(0, count: PeerCodec.maximumHandshakeLength - 1)
         }
         return buffer
     }()

@@ -68,7 +68,7 @@ extension PeerHub {
     /// Handles a closed connection, whichever side has closed it.
     func closed(_ connection: PeerConnection, dropped: Int) {
         guard let node = connection.node, let link = links[node] else {
-            return directory.count { $0.dropped += UInt64(dropped) }
+            return linkState.count { $0.dropped += UInt64(dropped) }
         }
         var lost = dropped
         if link.outgoing === connection {
@@ -82,15 +82,15 @@ extension PeerHub {
             link.incoming = nil
             report(link)
         }
-        if lost > 0 { directory.count { $0.dropped += UInt64(lost) } }
+        if lost > 0 { linkState.count { $0.dropped += UInt64(lost) } }
     }
 
     // MARK: - Timers
 
     private func startTicking() {
-        let pause = TimeAmount(min(settings.ping, settings.silence) / 4)
+        let interval = TimeAmount(min(settings.ping, settings.silence) / 4)
         tickedAt = .now()
-        ticker = loop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { _ in self.tick() }
+        ticker = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in self.tick() }
     }
 
     /// Pings on connections without recent output, and closes those without recent input.
@@ -98,7 +98,7 @@ extension PeerHub {
         let now = NIODeadline.now()
         // A late tick shows that this process was delayed, and proves nothing about the peers, whose messages may not
         // have been read yet.
-        let wasHeldUp = now - tickedAt > TimeAmount(settings.silence / 2)
+        let wasDelayed = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
         let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.quietLinks)
         let isIdleRound = now >= idleRoundAt
@@ -110,11 +110,11 @@ extension PeerHub {
                 continue
             }
             guard connection.isEstablished else {
-                if !wasHeldUp, now - connection.openedAt >= intervals.silence { timeOut(connection) }
+                if !wasDelayed, now - connection.openedAt >= intervals.silence { timeOut(connection) }
                 continue
             }
             connection.outbox?.tick()
-            if wasHeldUp { connection.keepAlive.hasReceived = true }
+            if wasDelayed { connection.keepAlive.hasReceived = true }
             switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdleRound: isIdleRound) {
             case .none: break
             case .ping: connection.sendFrame(PeerControlFrame.ping(allocator: connection.channel.allocator))
@@ -124,7 +124,7 @@ extension PeerHub {
             case .close: timeOut(connection)
             }
         }
-        for link in links.values where !link.isReported || link.isLogged { watch(link, now: now) }
+        for link in links.values where !link.isReportedUp || link.isFailureLogged { updateFailure(link, now: now) }
     }
 
     private func timeOut(_ connection: PeerConnection) {
@@ -142,7 +142,7 @@ extension PeerHub {
     /// Closes everything. The future completes once nothing is open.
     func shutDown() -> EventLoopFuture<Void> {
         phase = .closed
-        names.close()
+        nameResolver.close()
         ticker?.cancel()
         ticker = nil
         var ends: [EventLoopFuture<Void>] = dials.values.map { $0.map { _ in } }

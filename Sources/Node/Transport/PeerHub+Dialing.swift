@@ -7,20 +7,20 @@ internal import NIOPosix
 /// Resolves and dials peers, and retries until there is a link.
 extension PeerHub {
     func dial(_ link: PeerLink) {
-        guard phase == .running, hasIdentity, link.dialling == nil, link.outgoing == nil,
+        guard phase == .running, hasIdentity, link.dialGeneration == nil, link.outgoing == nil,
             links[link.address.node] === link
         else { return }
         link.redial?.cancel()
         link.redial = nil
         lastGeneration += 1
         let generation = lastGeneration
-        link.dialling = generation
+        link.dialGeneration = generation
         if let literal = PeerResolver.literal(link.address.host) { return connect(link, [literal]) }
         link.awaitsName = true
-        if let response = names.resolution(link.address.host) { return resolved(link, response) }
-        guard link.lastReached ?? link.seen != nil else { return }
+        if let response = nameResolver.resolution(link.address.host) { return resolved(link, response) }
+        guard link.lastReached ?? link.lastSeen != nil else { return }
         loop.assumeIsolated().scheduleTask(in: TimeAmount(settings.nameTimeout)) {
-            guard link.dialling == generation, link.awaitsName else { return }
+            guard link.dialGeneration == generation, link.awaitsName else { return }
             self.connect(link, self.remembered(link))
         }
     }
@@ -28,7 +28,7 @@ extension PeerHub {
     /// Connects the links that were waiting for this host name to be resolved.
     func resolved(_ host: String) {
         for link in links.values where link.awaitsName && link.address.host == host {
-            if let response = names.resolution(host) { resolved(link, response) }
+            if let response = nameResolver.resolution(host) { resolved(link, response) }
         }
     }
 
@@ -54,13 +54,13 @@ extension PeerHub {
     /// The addresses where the peer was last reached or seen. A peer connects from a random port, but listens on the
     /// port in the map.
     private func remembered(_ link: PeerLink) -> [SocketAddress] {
-        guard let lastReached = link.lastReached else { return link.seen.map { [$0] } ?? [] }
-        guard let seen = link.seen, seen.ipAddress != lastReached.ipAddress else { return [lastReached] }
-        return link.failures % 4 < 2 ? [seen] : [lastReached]
+        guard let lastReached = link.lastReached else { return link.lastSeen.map { [$0] } ?? [] }
+        guard let lastSeen = link.lastSeen, lastSeen.ipAddress != lastReached.ipAddress else { return [lastReached] }
+        return link.failures % 4 < 2 ? [lastSeen] : [lastReached]
     }
 
     private func connect(_ link: PeerLink, _ addresses: [SocketAddress]) {
-        guard let generation = link.dialling else { return }
+        guard let generation = link.dialGeneration else { return }
         link.awaitsName = false
         let address = link.address
         let targets = addresses.map { found in
@@ -75,7 +75,7 @@ extension PeerHub {
             // Heartbeats cannot overtake the data that the channel has buffered.
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 128 << 10))
             .channelInitializer { channel in self.prepare(channel, role: .dialled(node)) }
-            .resolver(FoundAddresses(loop: loop, addresses: targets))
+            .resolver(StaticResolver(loop: loop, addresses: targets))
             .connect(host: address.host, port: address.port)
         dials[generation] = dialled
         dialled.assumeIsolated().whenComplete { result in
@@ -87,10 +87,10 @@ extension PeerHub {
     private func dialled(
         _ link: PeerLink, _ address: PeerAddress, _ generation: UInt64, _ result: Result<any Channel, any Error>
     ) {
-        let isWanted = phase == .running && link.dialling == generation
+        let isWanted = phase == .running && link.dialGeneration == generation
         switch result {
         case .success(let channel):
-            if link.dialling == generation { link.dialling = nil }
+            if link.dialGeneration == generation { link.dialGeneration = nil }
             guard let connection = connections[ObjectIdentifier(channel)], !connection.isClosed else {
                 channel.close(promise: nil)
                 return redialLater(link)
@@ -117,7 +117,7 @@ extension PeerHub {
     }
 
     private func failed(_ link: PeerLink, _ cause: String) {
-        (link.dialling, link.awaitsName) = (nil, false)
+        (link.dialGeneration, link.awaitsName) = (nil, false)
         link.failure = cause
         logger.debug(
             "failed to connect to peer",
@@ -131,13 +131,13 @@ extension PeerHub {
         guard phase == .running, links[link.address.node] === link, link.redial == nil else { return }
         // The backoff is reset only after a link that stayed up for a while.
         if let since = link.establishedAt, NIODeadline.now() - since >= TimeAmount(settings.silence) {
-            link.wait = settings.redialMinimum
+            link.redialDelay = settings.redialMinimum
             link.failures = 0
         } else {
             link.failures += 1
         }
         link.establishedAt = nil
-        link.redial = loop.assumeIsolated().scheduleTask(in: link.nextWait(settings)) {
+        link.redial = loop.assumeIsolated().scheduleTask(in: link.nextRedialDelay(settings)) {
             link.redial = nil
             self.dial(link)
         }

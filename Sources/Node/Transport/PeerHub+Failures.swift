@@ -7,7 +7,7 @@ internal import NIOPosix
 
 /// Reports missing links to operators: the log gets one entry when a link goes missing, and one when it is back.
 extension PeerHub {
-    func watch(_ link: PeerLink, now: NIODeadline) {
+    func updateFailure(_ link: PeerLink, now: NIODeadline) {
         guard phase == .running else { return }
         let node = link.address.node
         if link.isUp {
@@ -15,11 +15,11 @@ extension PeerHub {
             link.presentSince = since
             if link.missingSince != nil {
                 link.missingSince = nil
-                directory.setFailure(nil, of: node)
+                linkState.setFailure(nil, of: node)
             }
             // A link that fails repeatedly is reported once.
-            if link.isLogged, now - since >= TimeAmount(settings.linkTimeout) {
-                link.isLogged = false
+            if link.isFailureLogged, now - since >= TimeAmount(settings.linkTimeout) {
+                link.isFailureLogged = false
                 logger.notice("peer reconnected", metadata: metadata(link))
             }
             return
@@ -28,9 +28,9 @@ extension PeerHub {
         let since = link.missingSince ?? now
         link.missingSince = since
         let failure = linkFailure(of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout))
-        directory.setFailure(failure, of: node)
-        guard failure.isLasting, !link.isLogged else { return }
-        link.isLogged = true
+        linkState.setFailure(failure, of: node)
+        guard failure.isLasting, !link.isFailureLogged else { return }
+        link.isFailureLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(failure.cause)"
         // The address has worked before and the machine responds, so the process has exited. The controller reports

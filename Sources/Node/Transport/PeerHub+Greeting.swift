@@ -12,10 +12,10 @@ extension PeerHub {
             ?? staleness(of: hello)
         {
             // Before both sides have the same map, unknown peers are normal.
-            let isUsual = !hasIdentity || links[hello.identity.node] == nil
-            reportRejection(objection, level: isUsual ? .info : .warning)
+            let isExpected = !hasIdentity || links[hello.identity.node] == nil
+            reportRejection(objection, level: isExpected ? .info : .warning)
             sendMarkIfRolledBack(hello, on: connection)
-            connection.close(saying: "node \(identity.name): \(objection)")
+            connection.close(sendingReason: "node \(identity.name): \(objection)")
             return
         }
         guard let link = links[hello.identity.node] else { return connection.close() }
@@ -24,7 +24,7 @@ extension PeerHub {
         let replaced = link.incoming
         adopt(hello, on: connection)
         link.incoming = connection
-        link.seen = connection.channel.remoteAddress
+        link.lastSeen = connection.channel.remoteAddress
         replaced?.close()
         let response = PeerHello(
             identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.process(of: lastGeneration),
@@ -97,7 +97,7 @@ extension PeerHub {
         _ connection: PeerConnection, _ link: PeerLink, _ reason: String, level: Logger.Level = .warning
     ) {
         reportRejection(reason, level: level)
-        link.wait = settings.redialMaximum
+        link.redialDelay = settings.redialMaximum
         link.failure = reason
         connection.close()
     }
@@ -137,7 +137,7 @@ extension PeerHub {
         let isOtherHost: Bool = link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false
         switch link.boots.objection(
             toCaller: other.boot, reached: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
-            isOtherProcess: link.isReached(hello.generation).map { !$0 } ?? isOtherHost)
+            isOtherProcess: link.isProcessAtAddress(hello.generation).map { !$0 } ?? isOtherHost)
         {
         case nil: return nil
         case .rolledBack: return Self.rollback(of: other, after: link.boots.highest)

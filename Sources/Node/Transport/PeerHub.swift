@@ -17,8 +17,8 @@ final class PeerHub: @unchecked Sendable {
     let loop: any EventLoop
     let settings: PeerNetworkSettings
     let certificates: ClusterCertificates?
-    let directory: PeerDirectory
-    let names: PeerResolver
+    let linkState: SharedLinkState
+    let nameResolver: PeerResolver
     let logger: Logger
     let onEvent: @Sendable (PeerEvent) -> Void
 
@@ -45,17 +45,18 @@ final class PeerHub: @unchecked Sendable {
 
     init(
         identity: NodeIdentity, loop: any EventLoop, settings: PeerNetworkSettings, certificates: ClusterCertificates?,
-        directory: PeerDirectory, names: PeerResolver, logger: Logger, onEvent: @escaping @Sendable (PeerEvent) -> Void
+        linkState: SharedLinkState, nameResolver: PeerResolver, logger: Logger,
+        onEvent: @escaping @Sendable (PeerEvent) -> Void
     ) {
         self.identity = identity
         self.loop = loop
         self.settings = settings
         self.certificates = certificates
-        self.directory = directory
-        self.names = names
+        self.linkState = linkState
+        self.nameResolver = nameResolver
         self.logger = logger
         self.onEvent = onEvent
-        names.onResponse = { [weak self] host in self?.resolved(host) }
+        nameResolver.onResponse = { [weak self] host in self?.resolved(host) }
     }
 
     /// Whether this node has a node ID and a cluster. Without both, it has no peers.
@@ -74,7 +75,7 @@ final class PeerHub: @unchecked Sendable {
             } else {
                 let link = PeerLink(address, settings: settings)
                 links[address.node] = link
-                directory.setOutbox(link.outbox, of: address.node)
+                linkState.setOutbox(link.outbox, of: address.node)
                 dial(link)
             }
         }
@@ -83,10 +84,10 @@ final class PeerHub: @unchecked Sendable {
     private func remove(_ link: PeerLink) {
         disconnect(link)
         links[link.address.node] = nil
-        directory.setOutbox(nil, of: link.address.node)
-        directory.setFailure(nil, of: link.address.node)
+        linkState.setOutbox(nil, of: link.address.node)
+        linkState.setFailure(nil, of: link.address.node)
         link.redial?.cancel()
-        link.dialling = nil
+        link.dialGeneration = nil
     }
 
     private func change(_ link: PeerLink, to address: PeerAddress) {
@@ -96,7 +97,7 @@ final class PeerHub: @unchecked Sendable {
             link.boots = PeerBoots(address.boot)
             disconnect(link)
         } else if old.host != address.host || old.port != address.port {
-            link.wait = settings.redialMinimum
+            link.redialDelay = settings.redialMinimum
             link.forgetAddresses()
             link.outgoing?.close()
         }
@@ -133,7 +134,8 @@ final class PeerHub: @unchecked Sendable {
     func closeOtherBoots(of link: PeerLink) {
         let boot: UInt64 = link.boots.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
-        if let incoming = link.incoming, incoming.boot != boot || link.isReached(incoming.generation) == false {
+        if let incoming = link.incoming, incoming.boot != boot || link.isProcessAtAddress(incoming.generation) == false
+        {
             incoming.close()
         }
     }
@@ -149,18 +151,19 @@ final class PeerHub: @unchecked Sendable {
 
     /// Reports a link whose state has changed since the last report.
     func report(_ link: PeerLink) {
-        guard link.isUp != link.isReported else { return }
-        link.isReported = link.isUp
+        guard link.isUp != link.isReportedUp else { return }
+        link.isReportedUp = link.isUp
         let node = link.address.node
-        directory.setConnected(link.isReported, node)
-        logger.debug("\(link.isReported ? "peer connected" : "peer disconnected")", metadata: ["kv.peer_id": "\(node)"])
-        watch(link, now: .now())
-        onEvent(link.isReported ? .connected(node) : .disconnected(node))
+        linkState.setConnected(link.isReportedUp, node)
+        logger.debug(
+            "\(link.isReportedUp ? "peer connected" : "peer disconnected")", metadata: ["kv.peer_id": "\(node)"])
+        updateFailure(link, now: .now())
+        onEvent(link.isReportedUp ? .connected(node) : .disconnected(node))
     }
 
     /// Reports to the node and the log why a connection was rejected, unless the same reason was reported recently.
     func reportRejection(_ reason: String, level: Logger.Level = .warning) {
-        directory.count { $0.rejected += 1 }
+        linkState.count { $0.rejected += 1 }
         let now = NIODeadline.now()
         reasons.removeAll { $0.until <= now }
         guard !reasons.contains(where: { $0.text == reason }) else { return }
@@ -170,8 +173,8 @@ final class PeerHub: @unchecked Sendable {
         onEvent(.rejected(reason))
     }
 
-    func counted(frame bytes: Int, messages: Int, corrupt: Int) {
-        directory.count { counters in
+    func countTraffic(frame bytes: Int, messages: Int, corrupt: Int) {
+        linkState.count { counters in
             counters.framesIn += 1
             counters.bytesIn += UInt64(bytes)
             counters.messagesIn += UInt64(messages)
@@ -180,8 +183,8 @@ final class PeerHub: @unchecked Sendable {
     }
 
     /// Counts the messages of a received frame.
-    func counted(messages: Int, corrupt: Int) {
-        directory.count { counters in
+    func countTraffic(messages: Int, corrupt: Int) {
+        linkState.count { counters in
             counters.messagesIn += UInt64(messages)
             counters.corrupt += UInt64(corrupt)
         }
@@ -202,8 +205,8 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    func counted(sentFrames: Int, bytes: Int, messages: Int) {
-        directory.count { counters in
+    func countTraffic(sentFrames: Int, bytes: Int, messages: Int) {
+        linkState.count { counters in
             counters.framesOut += UInt64(sentFrames)
             counters.bytesOut += UInt64(bytes)
             counters.messagesOut += UInt64(messages)
@@ -211,7 +214,7 @@ final class PeerHub: @unchecked Sendable {
     }
 
     func malformed(_ connection: PeerConnection, _ error: PeerCodecError) {
-        directory.count { $0.malformed += 1 }
+        linkState.count { $0.malformed += 1 }
         logger.warning(
             "peer connection closed: malformed message",
             metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
@@ -219,7 +222,7 @@ final class PeerHub: @unchecked Sendable {
         if case .protocolVersion = error {
             let reason = "node \(identity.name) expected a different protocol: \(error)"
             reportRejection(reason)
-            connection.close(saying: connection.role == .accepted ? reason : nil)
+            connection.close(sendingReason: connection.role == .accepted ? reason : nil)
         } else {
             connection.close()
         }

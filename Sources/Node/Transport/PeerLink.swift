@@ -11,21 +11,21 @@ final class PeerLink {
     /// The newest accepted connection from the peer.
     var incoming: PeerConnection?
     /// Whether the link was last reported as up.
-    var isReported = false
+    var isReportedUp = false
     var boots: PeerBoots
     /// The peer's last announced journal mark: see `PeerLinks.remember`.
     var mark: JournalMark?
     /// The generation of the current dial. Connections that result from older dials are closed.
-    var dialling: UInt64?
+    var dialGeneration: UInt64?
     var redial: Scheduled<Void>?
-    var wait: Duration
+    var redialDelay: Duration
     var establishedAt: NIODeadline?
     /// Whether the current dial is waiting for the peer's host name to be resolved.
     var awaitsName = false
-    /// `lastReached` is the address at which the peer last accepted this node, and `seen` the address from which it
+    /// `lastReached` is the address at which the peer last accepted this node, and `lastSeen` the address from which it
     /// last connected. They are fallbacks for a host name that cannot be resolved.
     var lastReached: SocketAddress?
-    var seen: SocketAddress?
+    var lastSeen: SocketAddress?
     /// The number of dials since the last successful one.
     var failures = 0
     /// Why the last dial failed.
@@ -36,12 +36,12 @@ final class PeerLink {
     var missingSince: NIODeadline?
     var presentSince: NIODeadline?
     /// Whether the missing link was logged.
-    var isLogged = false
+    var isFailureLogged = false
 
     init(_ address: PeerAddress, settings: PeerNetworkSettings) {
         self.address = address
         boots = PeerBoots(address.boot)
-        wait = settings.redialMinimum
+        redialDelay = settings.redialMinimum
         outbox = PeerOutbox(
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)
     }
@@ -53,7 +53,7 @@ final class PeerLink {
     /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. Returns
     /// `nil` if there is no connection to that process, or if it runs release 0.2.0 or older, whose welcome only
     /// repeats the hello's number.
-    func isReached(_ generation: UInt64) -> Bool? {
+    func isProcessAtAddress(_ generation: UInt64) -> Bool? {
         guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.process(of: outgoing.generation)
         else { return nil }
         return outgoing.generation == PeerHello.process(of: generation)
@@ -61,14 +61,14 @@ final class PeerLink {
 
     /// Forgets the addresses of a peer that has moved.
     func forgetAddresses() {
-        (lastReached, seen) = (nil, nil)
-        if awaitsName { (awaitsName, dialling) = (false, nil) }
+        (lastReached, lastSeen) = (nil, nil)
+        if awaitsName { (awaitsName, dialGeneration) = (false, nil) }
     }
 
     /// The delay before the next dial. It doubles each time, and has jitter so that two nodes do not stay synchronized.
-    func nextWait(_ settings: PeerNetworkSettings) -> TimeAmount {
-        let now = wait
-        wait = min(wait * 2, settings.redialMaximum)
+    func nextRedialDelay(_ settings: PeerNetworkSettings) -> TimeAmount {
+        let now = redialDelay
+        redialDelay = min(redialDelay * 2, settings.redialMaximum)
         return TimeAmount(now / 2 + (now / 2) * Double.random(in: 0...1))
     }
 }

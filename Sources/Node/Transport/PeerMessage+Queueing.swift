@@ -69,7 +69,7 @@ extension PeerMessage {
 
     /// Whether the message must not overtake other requests or responses. This applies to a `.replica` reply, which may
     /// serve as confirmation that the earlier messages have arrived.
-    var isLast: Bool { if case .reply(_, .replica) = self { true } else { false } }
+    var mustNotOvertake: Bool { if case .reply(_, .replica) = self { true } else { false } }
 
     /// The identity by which duplicates are detected; `nil` for messages whose duplicates are cheap.
     var identity: MessageIdentity? {

@@ -15,7 +15,7 @@ public import NIOCore
 /// `shutdown` must be called before the last reference is released.
 public final class PeerNetwork: PeerTransport {
     private let hub: PeerHub
-    private let directory = PeerDirectory()
+    private let linkState = SharedLinkState()
     private let host: String
     private let port: Int
 
@@ -43,8 +43,8 @@ public final class PeerNetwork: PeerTransport {
         host = listen.host
         port = listen.port
         hub = PeerHub(
-            identity: identity, loop: loop, settings: settings, certificates: certificates, directory: directory,
-            names: PeerResolver(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
+            identity: identity, loop: loop, settings: settings, certificates: certificates, linkState: linkState,
+            nameResolver: PeerResolver(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
     }
 
     /// Starts listening and connecting to the peers. Set the peers first, because unknown peers are rejected and have
@@ -91,34 +91,34 @@ public final class PeerNetwork: PeerTransport {
         hub.loop.execute { [hub] in hub.links[mark.node]?.mark = mark }
     }
 
-    public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
+    public func isCongested(_ node: NodeID) -> Bool { linkState.outbox(of: node)?.isHalfFull ?? false }
 
     /// Sends messages from any thread. If called on the event loop, it writes them immediately if the link has
     /// capacity. If called from another thread, it wakes the loop once for all messages that are sent before the loop
     /// runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
-        guard let outbox = directory.outbox(of: node) else {
-            return directory.count { $0.dropped += UInt64(messages.count) }
+        guard let outbox = linkState.outbox(of: node) else {
+            return linkState.count { $0.dropped += UInt64(messages.count) }
         }
         let (wake, dropped) = outbox.append(messages)
-        if dropped > 0 { directory.count { $0.dropped += UInt64(dropped) } }
+        if dropped > 0 { linkState.count { $0.dropped += UInt64(dropped) } }
         guard wake else { return }
         if hub.loop.inEventLoop { hub.drain(node) } else { hub.loop.execute { [hub] in hub.drain(node) } }
     }
 
     /// The peers last reported as connected, sorted by node ID.
-    public var connected: [NodeID] { directory.connected }
+    public var connected: [NodeID] { linkState.connected }
 
     /// The peers without a link and the reasons, sorted by node ID. Empty until `start`.
-    public var failures: [PeerLinkFailure] { directory.failures }
+    public var failures: [PeerLinkFailure] { linkState.failures }
 
     /// Records which live peers cannot reach this node's peer address, although they can resolve its name. Only the
     /// controller has this information.
-    public func update(missedBy nodes: [NodeID]) { directory.missedBy = nodes }
+    public func update(missedBy nodes: [NodeID]) { linkState.missedBy = nodes }
 
-    public var missedBy: [NodeID] { directory.missedBy }
+    public var missedBy: [NodeID] { linkState.missedBy }
 
-    public var counters: PeerCounters { directory.counters }
+    public var counters: PeerCounters { linkState.counters }
 
     /// Closes everything and returns once nothing is open. Connected peers are reported as disconnected, and no events
     /// follow. Later calls of any method, including this one, are harmless and do nothing.

@@ -25,7 +25,7 @@ final class PeerOutbox: Sendable {
         var large = LargeMessageQueue()
         var isOpen = false
         /// Whether the loop will check the queue anyway, so that the loop need not be woken.
-        var isAwake = false
+        var isWakeUpPending = false
     }
 
     private let state = Mutex(State())
@@ -61,8 +61,9 @@ final class PeerOutbox: Sendable {
             } else {
                 for message in messages where !append(message, to: &state) { dropped += 1 }
             }
-            let wake = !state.isAwake && !(state.messages.isEmpty && state.backlog.isEmpty && state.large.isEmpty)
-            if wake { state.isAwake = true }
+            let wake =
+                !state.isWakeUpPending && !(state.messages.isEmpty && state.backlog.isEmpty && state.large.isEmpty)
+            if wake { state.isWakeUpPending = true }
             return (wake, dropped)
         }
     }
@@ -93,7 +94,7 @@ final class PeerOutbox: Sendable {
     }
 
     private func makeReady(_ queued: QueuedMessage, in state: inout State) {
-        guard state.large.isEmpty || !queued.message.isLast else { return state.large.append(queued) }
+        guard state.large.isEmpty || !queued.message.mustNotOvertake else { return state.large.append(queued) }
         state.messages.append(queued.message)
         state.bytes += queued.cost
     }
@@ -105,7 +106,7 @@ final class PeerOutbox: Sendable {
             while !state.backlog.isEmpty, state.bytes < target {
                 for queued in state.backlog.takeTurn(limit: target - state.bytes) { makeReady(queued, in: &state) }
             }
-            if state.messages.isEmpty, !state.large.hasNext { state.isAwake = false }
+            if state.messages.isEmpty, !state.large.hasNext { state.isWakeUpPending = false }
             return exchange(&state.messages, with: [])
         }
     }

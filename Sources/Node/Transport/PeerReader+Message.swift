@@ -90,12 +90,12 @@ extension PeerReader {
     private mutating func rareMessage(_ tag: PeerTag) throws(PeerCodecError) -> Message {
         switch tag {
         case .preVote:
-            let polite = try flag()
-            return .preVote(try membership(), polite: polite)
+            let isForced = try flag()
+            return .preVote(try membership(), isForced: isForced)
         case .preVoteGranted: return .preVoteGranted
         case .prepare:
-            let polite = try flag()
-            return .prepare(try membership(), polite: polite)
+            let isForced = try flag()
+            return .prepare(try membership(), isForced: isForced)
         case .promised: return .promised(try digest(), .absent)
         case .digest: return .digest(round: try number(UInt64.self))
         case .digested: return .digested(round: try number(UInt64.self), try digest())
@@ -120,11 +120,11 @@ extension PeerReader {
         case .resigned: return .resigned
         case .install: return .install(try membership())
         case .preVoteSized:
-            let polite = try flag()
-            return .preVote(try sizedMembership(), polite: polite)
+            let isForced = try flag()
+            return .preVote(try sizedMembership(), isForced: isForced)
         case .prepareSized:
-            let polite = try flag()
-            return .prepare(try sizedMembership(), polite: polite)
+            let isForced = try flag()
+            return .prepare(try sizedMembership(), isForced: isForced)
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,

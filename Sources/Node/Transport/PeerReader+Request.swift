@@ -65,8 +65,8 @@ extension PeerReader {
     /// values.
     private mutating func list() throws(PeerCodecError) -> PeerReply {
         let reach = try optionalKey()
-        let unable = try partitions()
-        return .list(try records(), reach: reach, unable: unable)
+        let unavailable = try partitions()
+        return .list(try records(), reach: reach, unavailable: unavailable)
     }
 
     /// Reads the reply to a watch poll.
@@ -74,7 +74,7 @@ extension PeerReader {
     private mutating func changes(hasTransactions: Bool) throws(PeerCodecError) -> PeerReply {
         let reached = try watchedPartitions()
         let lost = try partitions()
-        let unable = try partitions()
+        let unavailable = try partitions()
         let count = try count(of: 9)
         var changes: [ChosenChange] = []
         changes.reserveCapacity(count)
@@ -83,7 +83,7 @@ extension PeerReader {
                 ChosenChange(
                     key: try key(), record: try record(), transaction: hasTransactions ? try optionalVersion() : nil))
         }
-        return .changes(changes, reached: reached, lost: lost, unable: unable)
+        return .changes(changes, reached: reached, lost: lost, unavailable: unavailable)
     }
 
     private mutating func watchedPartitions() throws(PeerCodecError) -> [WatchedPartition] {

@@ -13,7 +13,7 @@ struct PeerReader {
     private var lastVersion = Version.zero
     /// The number of bytes that keys may still share with earlier keys. This limit bounds the memory for a frame,
     /// because a few bytes can encode a long key. Senders count whole keys when they fill a frame.
-    private var sharedSpace = PeerCodec.maximumFrameLength
+    private var sharedBytesLeft = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
         cursor = bytes.baseAddress
@@ -58,7 +58,7 @@ struct PeerReader {
 
     /// Reads a varint: see `PeerWriter`.
     @inline(__always)
-    private mutating func variable() throws(PeerCodecError) -> UInt64 {
+    private mutating func varint() throws(PeerCodecError) -> UInt64 {
         let first = try number(UInt8.self)
         if first < 0x80 { return UInt64(first) }
         var result = UInt64(first & 0x7F)
@@ -79,13 +79,13 @@ struct PeerReader {
 
     @inline(__always)
     mutating func optionalKey() throws(PeerCodecError) -> Key? {
-        let shared = Int(clamping: try variable())
-        let length = Int(clamping: try variable())
+        let shared = Int(clamping: try varint())
+        let length = Int(clamping: try varint())
         guard shared <= lastKey.bytes.count else { throw .malformed(.message) }
         guard length <= Key.maximumLength - shared else { throw .key(.tooLong(length)) }
         let rest = try take(length)
-        sharedSpace -= shared
-        guard sharedSpace >= 0 else { throw .malformed(.message) }
+        sharedBytesLeft -= shared
+        guard sharedBytesLeft >= 0 else { throw .malformed(.message) }
         if shared == 0 {
             guard length > 0 else { return nil }
             lastKey = try PeerReader.key(rest)
@@ -139,9 +139,9 @@ struct PeerReader {
         let raw = try number(UInt8.self)
         switch PeerVersionTag(rawValue: raw) {
         case .some(.none): return nil
-        case .whole: lastVersion = Version(ballot: try ballot(), sequence: try variable())
+        case .whole: lastVersion = Version(ballot: try ballot(), sequence: try varint())
         case .sameBallot:
-            let distance = try variable()
+            let distance = try varint()
             lastVersion.sequence &+= distance >> 1 ^ (0 &- (distance & 1))
         case nil: throw .unknownTag(.version, raw)
         }
@@ -158,7 +158,7 @@ struct PeerReader {
         let expiresAt = flags & PeerRecordFlag.expires != 0 ? try number(UInt64.self) : 0
         var value: [UInt8]?
         if flags & PeerRecordFlag.isTombstone == 0 {
-            guard let length = Int(exactly: try variable()) else { throw .truncated }
+            guard let length = Int(exactly: try varint()) else { throw .truncated }
             value = try bytes(length)
         }
         return Record(version: version, value: value, expiresAt: expiresAt, checksum: checksum)

@@ -21,7 +21,7 @@ final class PeerResolver: @unchecked Sendable {
     /// The maximum number of concurrent lookups. Further ones wait.
     private static let maximumThreads = 64
     /// How long a result is cached, because several peers may have the same host name.
-    private static let freshness = TimeAmount.milliseconds(500)
+    private static let cacheLifetime = TimeAmount.milliseconds(500)
 
     private let loop: any EventLoop
     private let lookUp: LookUp
@@ -73,7 +73,7 @@ final class PeerResolver: @unchecked Sendable {
         let now = NIODeadline.now()
         inProgress.remove(host)
         responses = responses.filter { $0.value.until > now }
-        responses[host] = (response, now + Self.freshness)
+        responses[host] = (response, now + Self.cacheLifetime)
         startWaiting()
         onResponse(host)
     }
@@ -117,7 +117,7 @@ final class PeerResolver: @unchecked Sendable {
 }
 
 /// A SwiftNIO `Resolver` that returns addresses which are already known.
-struct FoundAddresses: Resolver {
+struct StaticResolver: Resolver {
     let loop: any EventLoop
     let addresses: [SocketAddress]
 

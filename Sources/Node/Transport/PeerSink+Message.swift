@@ -101,14 +101,14 @@ extension PeerSink {
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
             .known, .apply, .applied:
             break
-        case .preVote(let membership, let polite):
+        case .preVote(let membership, let isForced):
             start(membership.isSized ? .preVoteSized : .preVote, partition, header)
-            put(polite)
+            put(isForced)
             put(membership)
         case .preVoteGranted: start(.preVoteGranted, partition, header)
-        case .prepare(let membership, let polite):
+        case .prepare(let membership, let isForced):
             start(membership.isSized ? .prepareSized : .prepare, partition, header)
-            put(polite)
+            put(isForced)
             put(membership)
         case .promised(let digest, .absent):
             start(.promised, partition, header)

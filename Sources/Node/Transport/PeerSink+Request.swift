@@ -76,11 +76,11 @@ extension PeerSink {
             put(PeerTag.replyOutcome.rawValue)
             put(id)
             put(outcome)
-        case .list(let entries, let reach, let unable):
+        case .list(let entries, let reach, let unavailable):
             put(PeerTag.replyList.rawValue)
             put(id)
             put(reach)
-            put(unable)
+            put(unavailable)
             put(entries)
         case .backup(let reply):
             put(PeerTag.replyBackup.rawValue)
@@ -100,13 +100,13 @@ extension PeerSink {
             put(PeerTag.replyReplica.rawValue)
             put(id)
             put(response)
-        case .changes(let entries, let reached, let lost, let unable):
+        case .changes(let entries, let reached, let lost, let unavailable):
             let hasTransactions = entries.contains { $0.transaction != nil }
             put((hasTransactions ? PeerTag.replyChangesTogether : .replyChanges).rawValue)
             put(id)
             put(reached)
             put(lost)
-            put(unable)
+            put(unavailable)
             put(count: entries.count)
             for entry in entries {
                 put(entry.key)

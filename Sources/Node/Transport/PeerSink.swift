@@ -93,9 +93,9 @@ struct PeerWriter: PeerSink {
     @inline(__always)
     mutating func put(_ key: Key) {
         key.bytes.withUnsafeBytes { bytes in
-            let shared = self.key.bytes.withUnsafeBytes { bytes.commonPrefix(with: $0) }
-            put(variable: UInt64(shared))
-            put(variable: UInt64(bytes.count - shared))
+            let shared = self.key.bytes.withUnsafeBytes { bytes.commonPrefixLength(with: $0) }
+            put(varint: UInt64(shared))
+            put(varint: UInt64(bytes.count - shared))
             put(UnsafeRawBufferPointer(rebasing: bytes[shared...]))
         }
         // An empty key encodes the absence of a key.
@@ -108,11 +108,11 @@ struct PeerWriter: PeerSink {
         if version.ballot == self.version.ballot {
             put(PeerVersionTag.sameBallot.rawValue)
             let distance = Int64(bitPattern: version.sequence &- self.version.sequence)
-            put(variable: UInt64(bitPattern: distance << 1 ^ distance >> 63))
+            put(varint: UInt64(bitPattern: distance << 1 ^ distance >> 63))
         } else {
             put(PeerVersionTag.whole.rawValue)
             put(version.ballot)
-            put(variable: version.sequence)
+            put(varint: version.sequence)
         }
         self.version = version
     }
@@ -124,12 +124,12 @@ struct PeerWriter: PeerSink {
         put(header.checksum)
         put(header.version)
         if expires { put(header.expiresAt) }
-        if !header.isTombstone { put(variable: UInt64(header.valueLength)) }
+        if !header.isTombstone { put(varint: UInt64(header.valueLength)) }
     }
 
     /// Writes a varint: seven bits per byte, lowest first. The eighth bit is set if more bytes follow.
     @inline(__always)
-    private mutating func put(variable number: UInt64) {
+    private mutating func put(varint number: UInt64) {
         var rest = number
         while rest > 0x7F {
             put(UInt8(truncatingIfNeeded: rest) | 0x80)
@@ -151,7 +151,7 @@ struct PeerWriter: PeerSink {
 extension UnsafeRawBufferPointer {
     /// The length of the common prefix.
     @inline(__always)
-    func commonPrefix(with other: UnsafeRawBufferPointer) -> Int {
+    func commonPrefixLength(with other: UnsafeRawBufferPointer) -> Int {
         let limit = Swift.min(count, other.count)
         var length = 0
         while limit - length >= 8 {

@@ -50,8 +50,8 @@ package final class LuaEngine: ScriptEngine {
         guard values.count == 3, case .integer(let line) = values[2] else {
             return .error(values.first?.argument ?? [])
         }
-        let place = " script: \(run.script.digest.text), on \(values[1].argument.text):\(line)."
-        return .error(values[0].argument + place.utf8)
+        let location = " script: \(run.script.digest.text), on \(values[1].argument.text):\(line)."
+        return .error(values[0].argument + location.utf8)
     }
 
     private func function(for script: Script, in context: CommandContext) throws -> (OpaquePointer, Int32) {

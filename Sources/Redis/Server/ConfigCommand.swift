@@ -7,7 +7,7 @@ import KVRedisExecutor
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
         // Older leaders do not support `notify-keyspace-events`, which is then always empty.
-        let asksLeader: Bool = listener.level >= ClusterLevel.keyspaceNotifications
+        let forwardsToLeader: Bool = listener.level >= ClusterLevel.keyspaceNotifications
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):
             let patterns: [Glob] = arguments[2...].prefix(128).map { Glob(Array($0.keyword.utf8)) }
@@ -16,13 +16,13 @@ enum ConfigCommand {
                 [Array($0.utf8), Array($1.description.utf8)]
             }
             if isWanted(EventClasses.settingName) {
-                if asksLeader { return call(SettingCommands.get, found) }
+                if forwardsToLeader { return call(SettingCommands.get, found) }
                 found += [Array(EventClasses.settingName.utf8), []]
             }
             return .responded(Reply.map(found.map(Reply.bulk)).encoded(as: session.version))
         case ("set", 4...):
             guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
-            if let classes = try set(arguments[2...], listener), asksLeader {
+            if let classes = try set(arguments[2...], listener), forwardsToLeader {
                 return call(SettingCommands.set, [classes])
             }
             return .responded(Reply.ok.encoded(as: session.version))
@@ -56,7 +56,7 @@ enum ConfigCommand {
             }
             switch name {
             case "slowlog-log-slower-than": threshold = try number(in: -1 ... .max)
-            case "slowlog-max-len": length = Int(try number(in: SlowLog.lengths))
+            case "slowlog-max-len": length = Int(try number(in: SlowLog.maximumLengthRange))
             case EventClasses.settingName:
                 _ = try EventClasses(parsing: value, level: listener.level)
                 classes = value

@@ -10,7 +10,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     /// How many milliseconds after its last input a half-close means that the client has stopped waiting. A client that
     /// closes only its sending side does so right after its commands.
-    private static let departureDelay: UInt64 = 500
+    private static let halfCloseDelay: UInt64 = 500
 
     private(set) var address = ""
     private(set) var localAddress: String = ""
@@ -27,14 +27,14 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var unsentBytes = 0
     private var progressAt: UInt64 = 0
     /// Whether the parser needs more input.
-    private var isStarved = true
+    private var needsInput = true
     private var isReadWanted = false
     private var hasInputEnded = false
     private var isEnding = false
     private(set) var inputAt: UInt64 = 0
     /// Detects the end of the client's current pipeline. Set after a failure and during a shutdown, which must both
     /// apply to whole pipelines.
-    private var pipelineEnd: PipelineEnd?
+    private var pipelineEnd: PipelineEndDetector?
     /// A (P)SUBSCRIBE that waits for the subscription backlog to shrink. Parsing pauses behind it.
     private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
 
@@ -80,7 +80,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         input.withUnsafeReadableBytes { parser.append($0) }
         pipelineEnd?.noteInput(bytes: input.readableBytes)
         listener.statistics.inputBytes += input.readableBytes
-        (isStarved, inputAt) = (false, listener.now)
+        (needsInput, inputAt) = (false, listener.now)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { advance() }
@@ -92,7 +92,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case ChannelEvent.inputClosed = event else { return }
         hasInputEnded = true
-        if listener.now >= inputAt + Self.departureDelay, isStarved, pipeline?.isOnlyReading == true { return close() }
+        if listener.now >= inputAt + Self.halfCloseDelay, needsInput, pipeline?.isOnlyReading == true { return close() }
         advance()
     }
 
@@ -114,7 +114,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     /// Enforces the timeouts and token revocation, and resumes a held command. Called periodically.
     func check(now: UInt64) {
         guard let session else { return }
-        if unsentBytes > 0, now >= progressAt + ListenerLimits.stalledOutput {
+        if unsentBytes > 0, now >= progressAt + ListenerLimits.stalledOutputTimeout {
             listener.drop(self, "the client does not read its replies")
         } else if session.isRevoked {
             listener.drop(self, "its token was revoked")
@@ -163,7 +163,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             write(isHolding ? OutputQueue() : pipeline.takeOutput())
         } while context != nil && (mayParse(pipeline) || !hadOutputSpace && hasOutputSpace)
         guard let context else { return }
-        let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
+        let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && needsInput)
         if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
         if isReadWanted, mayRead {
             isReadWanted = false
@@ -177,18 +177,19 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     private func awaitPipelineEnd() {
         guard pipelineEnd == nil else { return }
-        pipelineEnd = PipelineEnd()
+        pipelineEnd = PipelineEndDetector()
         scheduleTick()
     }
 
     private func scheduleTick() {
-        context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(PipelineEnd.tickMilliseconds)) { [self] in
-            let verdict = pipelineEnd?.tick(isBetweenCommands: isBetweenCommands)
-            if verdict == .pending {
+        context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(PipelineEndDetector.tickMilliseconds)) {
+            [self] in
+            let status = pipelineEnd?.tick(isBetweenCommands: isBetweenCommands)
+            if status == .pending {
                 scheduleTick()
             } else {
                 // Closing is the only way to keep the rest of an endless pipeline from running.
-                isEnding = isEnding || listener.isStopping || verdict == .overdue
+                isEnding = isEnding || listener.isStopping || status == .overdue
                 pipelineEnd = nil
             }
             advance()
@@ -196,11 +197,11 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     }
 
     private var isBetweenCommands: Bool { parser.isBetweenCommands && heldCommand == nil }
-    private var mayRead: Bool { isStarved || parser.unparsedBytes < ListenerLimits.readAheadBytes }
+    private var mayRead: Bool { needsInput || parser.unparsedBytes < ListenerLimits.readAheadBytes }
     private var hasOutputSpace: Bool { unsentBytes < ListenerLimits.outputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !isStarved && !isEnding && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
+        !needsInput && !isEnding && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {
@@ -209,13 +210,13 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             do {
                 parser.isAuthenticated = session.isAuthenticated
                 guard let arguments = try parser.next() else {
-                    isStarved = true
+                    needsInput = true
                     break
                 }
                 count += 1
                 if session.mustWait(arguments) {
                     let bytes: Int = arguments.reduce(0) { $0 + $1.count + 32 }
-                    heldCommand = (arguments, bytes, listener.now + ListenerLimits.subscriptionWait)
+                    heldCommand = (arguments, bytes, listener.now + ListenerLimits.subscriptionTimeout)
                     break
                 }
                 pipeline.add(session.handle(arguments))

@@ -10,7 +10,7 @@ struct Credentials {
     private var authorization: String?
     /// The connection's share of its token's connection limit, if the last token was read-only. The connection counts
     /// towards that limit even after RESET.
-    private var place: ConnectionLimit.Place?
+    private var permit: ConnectionLimit.Permit?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
 
@@ -21,7 +21,7 @@ struct Credentials {
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
 
-    var readOnlyToken: String? { place?.reader }
+    var readOnlyToken: String? { permit?.reader }
     var user: String { authorization == nil ? "default" : grant?.name ?? "default" }
 
     var isRevoked: Bool {
@@ -54,16 +54,16 @@ struct Credentials {
         guard found.covers(prefix) else {
             throw CommandError(code: "NOPERM", "this token does not cover the prefix \(prefix.text)")
         }
-        if found.reader != readOnlyToken { place = try found.reader.map(takePlace) }
+        if found.reader != readOnlyToken { permit = try found.reader.map(acquirePermit) }
         (authorization, grant, hasAuthenticated) = (field, found, true)
     }
 
-    private func takePlace(for reader: String) throws -> ConnectionLimit.Place {
-        if let place = readers.takePlace(for: reader) { return place }
+    private func acquirePermit(for reader: String) throws -> ConnectionLimit.Permit {
+        if let permit = readers.acquirePermit(for: reader) { return permit }
         throw CommandError("max number of clients reached for read-only tokens; close some or use another node")
     }
 
-    mutating func end() { place = nil }
+    mutating func end() { permit = nil }
 
     mutating func logOut() {
         if access != nil { (authorization, grant) = (nil, nil) }

@@ -106,7 +106,7 @@ struct InfoCommand {
             ("total_system_memory", Self.machineBytes), ("maxmemory", 0),
         ]
         let known: Fields = sizes.flatMap { name, bytes -> Fields in
-            bytes.map { [(name, $0), (name + "_human", Self.human($0))] } ?? []
+            bytes.map { [(name, $0), (name + "_human", Self.humanReadable($0))] } ?? []
         }
         let buffers: Int = listener.metrics.bufferBytes.load(ordering: .relaxed)
         return known + [("maxmemory_policy", "noeviction"), ("mem_clients_normal", buffers)]
@@ -129,7 +129,7 @@ struct InfoCommand {
         return "\(digits.dropLast(places)).\(digits.suffix(places))"
     }
 
-    private static func human(_ bytes: Int) -> String {
+    private static func humanReadable(_ bytes: Int) -> String {
         let units: [(name: String, bytes: Int)] = [("T", 1 << 40), ("G", 1 << 30), ("M", 1 << 20), ("K", 1 << 10)]
         guard let unit = units.first(where: { bytes >= $0.bytes }) else { return "\(bytes)B" }
         return decimal(bytes * 100 / unit.bytes, places: 2) + unit.name

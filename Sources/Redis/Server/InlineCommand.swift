@@ -4,7 +4,7 @@ import KVRedisCommands
 enum InlineCommand {
     /// Splits a line into arguments. Returns `nil` if a quote is not closed, or is not followed by a space.
     static func split(_ line: ArraySlice<UInt8>) -> [Bytes]? {
-        var (rest, words) = (line.drop(while: isSpace), [Bytes]())
+        var (rest, arguments) = (line.drop(while: isSpace), [Bytes]())
         while !rest.isEmpty {
             var word = Bytes()
             while let byte = rest.popFirst(), !isSpace(byte) {
@@ -15,10 +15,10 @@ enum InlineCommand {
                 guard let quoted = unquote(&rest, until: byte), rest.first.map(isSpace) ?? true else { return nil }
                 word += quoted
             }
-            words.append(word)
+            arguments.append(word)
             rest = rest.drop(while: isSpace)
         }
-        return words
+        return arguments
     }
 
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }

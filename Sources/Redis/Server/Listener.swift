@@ -17,8 +17,8 @@ final class Listener: ClientHost {
     /// How long a new connection may take to authenticate before it can lose its slot to another connection.
     private static let handshakeMilliseconds: UInt64 = 1_000
 
-    var flushes: FlushAudit?
-    var master: NamedMaster
+    var flushAudit: FlushAudit?
+    var master: AdvertisedMaster
     var statistics: ListenerStatistics = ListenerStatistics()
     var slowLog: SlowLog = SlowLog()
     /// The size of the queued writes whose connections have closed.
@@ -67,7 +67,7 @@ final class Listener: ClientHost {
         self.logger = logger
         self.clock = clock
         startedAt = clock() / 1_000_000
-        master = NamedMaster(own: settings.address)
+        master = AdvertisedMaster(own: settings.address)
     }
 
     func start() {

@@ -19,7 +19,7 @@ package enum ListenerLimits {
     /// The amount of unread output above which a connection's commands wait. A subscriber is disconnected instead.
     package static let outputBytes = 32 << 20
     /// How long a connection may read none of its output before it is closed.
-    package static let stalledOutput: UInt64 = 60_000
+    package static let stalledOutputTimeout: UInt64 = 60_000
     package static let authenticationTimeout: UInt64 = 30_000
 
     /// The limit on the work that closed connections may leave behind for the leader. It applies to a listener's
@@ -27,7 +27,7 @@ package enum ListenerLimits {
     /// subscriptions wait.
     static let abandonedBytes: Int = 32 << 20
     /// How many milliseconds a subscription waits because of `abandonedBytes` before it is rejected.
-    static let subscriptionWait: UInt64 = 30_000
+    static let subscriptionTimeout: UInt64 = 30_000
 
     /// How far a connection reads and parses ahead of the commands that are running.
     static let readAheadBytes = 1 << 20

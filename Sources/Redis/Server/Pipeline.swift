@@ -169,13 +169,14 @@ final class Pipeline {
         isSubmissionRead = !requests.contains(where: \.mayWrite)
         let startedAt = listener.microseconds
         // Capture these now, because the connection may have closed when the result arrives.
-        let flusher: (token: String?, address: String)? =
+        let auditIdentity: (token: String?, address: String)? =
             !isSubmissionRead && requests.contains(where: FlushAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
         handle = listener.client.submit(requests, from: session.identity) { [self] completion in
             listener.note(completion, requests: requests, from: session, startedAt: startedAt)
-            if let flusher,
-                listener.flushes?.record(requests, completion, token: flusher.token, client: flusher.address) != false
+            if let auditIdentity,
+                listener.flushAudit?.record(
+                    requests, completion, token: auditIdentity.token, client: auditIdentity.address) != false
             {
                 listener.client.census.invalidate()
             }

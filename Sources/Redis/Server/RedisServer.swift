@@ -40,7 +40,7 @@ package struct RedisServer: Service {
         let listener = try await loop.submit {
             let listener = try Listener(
                 settings, node: node, access: access, metrics: metrics, loop: loop, logger: logger)
-            listener.flushes = FlushAudit(trail: audit, database: settings.database, logger: logger)
+            listener.flushAudit = FlushAudit(trail: audit, database: settings.database, logger: logger)
             return NIOLoopBound(listener, eventLoop: loop)
         }.get()
         let channel: any Channel

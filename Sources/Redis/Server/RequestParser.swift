@@ -12,7 +12,7 @@ package struct RequestParser {
     private var buffer = Bytes()
     private var offset = 0
     /// The number of bytes after `offset` that are known to contain no line break.
-    private var searched = 0
+    private var searchedBytes = 0
     private var arguments: [Bytes] = []
     private var missingArguments = 0
     private var nextLength: Int?
@@ -45,11 +45,11 @@ package struct RequestParser {
             guard offset < buffer.count else { return nil }
             guard buffer[offset] == UInt8(ascii: "*") else {
                 guard let line = try line(or: "too big inline request") else { return nil }
-                guard let words = InlineCommand.split(buffer[line]) else {
+                guard let inlineArguments = InlineCommand.split(buffer[line]) else {
                     throw Violation(reason: "unbalanced quotes in request")
                 }
-                if words.isEmpty { continue }
-                return words
+                if inlineArguments.isEmpty { continue }
+                return inlineArguments
             }
             guard try readCount() else { return nil }
         }
@@ -106,14 +106,14 @@ package struct RequestParser {
     /// Consumes a line, and returns its range without the line break.
     private mutating func line(or reason: @autoclosure () -> String) throws(Violation) -> Range<Int>? {
         let limit = min(buffer.count, offset + ListenerLimits.inlineBytes)
-        var end = offset + searched
+        var end = offset + searchedBytes
         while end < limit, buffer[end] != 0x0A { end += 1 }
         guard end < limit else {
-            searched = end - offset
-            if searched >= ListenerLimits.inlineBytes { throw Violation(reason: reason()) }
+            searchedBytes = end - offset
+            if searchedBytes >= ListenerLimits.inlineBytes { throw Violation(reason: reason()) }
             return nil
         }
-        defer { (offset, searched) = (end + 1, 0) }
+        defer { (offset, searchedBytes) = (end + 1, 0) }
         return offset..<(end > offset && buffer[end - 1] == 0x0D ? end - 1 : end)
     }
 

@@ -30,7 +30,7 @@ enum SentinelCommand {
     }
 
     /// Publishes `+switch-master`. Each listener notifies its own subscribers, as each Sentinel does.
-    static func announce(_ change: NamedMaster.Switch, _ listener: Listener) {
+    static func announce(_ change: AdvertisedMaster.Switch, _ listener: Listener) {
         let (old, new) = (split(change.old), split(change.new))
         let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"
         listener.client.subscriptions.deliver(Array(message.utf8), channel: SentinelChannel.switchMaster)

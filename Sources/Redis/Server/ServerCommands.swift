@@ -21,7 +21,7 @@ enum ServerCommands {
     }
 
     /// Throws if the listener is cut off, which makes PING fail.
-    static func checkLinks(_ listener: Listener) throws(CommandError) {
+    static func requireQuorum(_ listener: Listener) throws(CommandError) {
         guard listener.isCutOff else { return }
         throw CommandError(
             code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")

@@ -239,7 +239,7 @@ final class Session {
 
     private func ping(_ arguments: [Bytes]) throws -> Reply {
         guard arguments.count <= 2 else { throw CommandError.arity("ping") }
-        try ServerCommands.checkLinks(listener)
+        try ServerCommands.requireQuorum(listener)
         let text = arguments.count == 2 ? arguments[1] : nil
         if version == .resp2, topics.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
         return text.map(Reply.bulk) ?? .simple("PONG")

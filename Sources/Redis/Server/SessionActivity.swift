@@ -8,13 +8,13 @@ struct SessionActivity {
         "auth", "hello", "info", "ping", "psubscribe", "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
     ]
 
-    private static let containers: Set<String> = [
+    private static let containerCommands: Set<String> = [
         "client", "command", "config", "memory", "pubsub", "script", "sentinel", "slowlog", "xgroup", "xinfo",
     ]
 
     private var lastName: String = "NULL"
     /// The last command's second argument, if it may be a subcommand.
-    private var lastWord: Bytes?
+    private var lastSubcommand: Bytes?
     private var hasListedMasters: Bool = false
     private var hasUsedDatabase: Bool = false
 
@@ -24,7 +24,7 @@ struct SessionActivity {
 
     /// The name of the last command, such as `get` or `client|list`.
     var lastCommand: String {
-        guard Self.containers.contains(lastName), let word = lastWord?.keyword,
+        guard Self.containerCommands.contains(lastName), let word = lastSubcommand?.keyword,
             word.utf8.allSatisfy({ (0x61...0x7A).contains($0) || $0 == UInt8(ascii: "-") })
         else { return lastName }
         return "\(lastName)|\(word)"
@@ -33,7 +33,7 @@ struct SessionActivity {
     mutating func note(_ call: Request.Call) {
         let name: String = call.command.name
         let mayHaveSubcommand: Bool = call.command.arity < 0 && call.arguments.count > 1 && call.arguments[1].count < 32
-        (lastName, lastWord) = (name, mayHaveSubcommand ? call.arguments[1] : nil)
+        (lastName, lastSubcommand) = (name, mayHaveSubcommand ? call.arguments[1] : nil)
         guard !hasUsedDatabase else { return }
         hasUsedDatabase = !Self.sentinelCommands.contains(name)
         if name == "sentinel", call.arguments[1].keyword == "masters" { hasListedMasters = true }

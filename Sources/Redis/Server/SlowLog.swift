@@ -15,7 +15,7 @@ struct SlowLog {
         let readOnlyToken: String?
     }
 
-    static let lengths: ClosedRange<Int64> = 0...1_024
+    static let maximumLengthRange: ClosedRange<Int64> = 0...1_024
     private static let maximumArguments: Int = 32
     private static let argumentBytes: Int = 128
     private static let help: [String] = [

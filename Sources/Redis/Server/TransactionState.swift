@@ -4,7 +4,7 @@ import KVRedisExecutor
 
 /// A connection's watched keys, and its commands between MULTI and EXEC.
 struct TransactionState {
-    private struct Name: Hashable {
+    private struct WatchedKey: Hashable {
         let database: Int
         let key: Bytes
     }
@@ -14,7 +14,7 @@ struct TransactionState {
     private var callBytes = 0
     private var hasFailed = false
     private var watches: [Request.Watch] = []
-    private var watched: Set<Name> = []
+    private var watched: Set<WatchedKey> = []
     private var watchBytes = 0
     /// Whether a WATCH has failed. A client may ignore that error, and its transaction must not then run
     /// unconditionally.
@@ -43,7 +43,7 @@ struct TransactionState {
     /// The keys that are not watched yet. Watching a key again must not hide an earlier change to it.
     mutating func unwatched(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
         var seen: Set<Bytes> = []
-        let new = keys.filter { !watched.contains(Name(database: database, key: $0)) && seen.insert($0).inserted }
+        let new = keys.filter { !watched.contains(WatchedKey(database: database, key: $0)) && seen.insert($0).inserted }
         guard watches.count + new.count <= ListenerLimits.watchedKeys,
             new.reduce(watchBytes, { $0 + $1.count }) <= ListenerLimits.watchedBytes
         else {
@@ -56,7 +56,7 @@ struct TransactionState {
 
     mutating func watch(_ keys: [Bytes], _ versions: [Version?], in database: Int) {
         for (key, version) in zip(keys, versions) {
-            watched.insert(Name(database: database, key: key))
+            watched.insert(WatchedKey(database: database, key: key))
             watches.append(Request.Watch(database: database, key: key, version: version))
             watchBytes += key.count
         }

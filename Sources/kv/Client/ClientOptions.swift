@@ -7,19 +7,19 @@ import KVServer
 
 /// The cluster's endpoints, and the timeout.
 struct TargetOptions: ParsableArguments {
-    static let standardURL = "http://127.0.0.1:8000"
+    static let defaultURL = "http://127.0.0.1:8000"
     /// The URLs of the nodes in the built-in configuration.
-    static let standardNodes = (8001...8004).map { "http://127.0.0.1:\($0)" }
-    /// Maps each of `standardNodes` to the URL of its control port after `kv init --embedded-controller`.
-    static let standardControlPorts: [String: String] = Dictionary(
-        uniqueKeysWithValues: standardNodes.enumerated().map { ($1, "http://127.0.0.1:\(8000 + 100 * $0)") })
+    static let defaultNodeURLs = (8001...8004).map { "http://127.0.0.1:\($0)" }
+    /// Maps each of `defaultNodeURLs` to the URL of its control port after `kv init --embedded-controller`.
+    static let defaultControlURLs: [String: String] = Dictionary(
+        uniqueKeysWithValues: defaultNodeURLs.enumerated().map { ($1, "http://127.0.0.1:\(8000 + 100 * $0)") })
     private static let maximumEndpoints = 64
 
     @Option(
         help: ArgumentHelp(
             """
             Comma-separated URLs of the controller or nodes of one cluster. Defaults to KV_URL, or the local cluster \
-            at \(TargetOptions.standardURL). For TLS and authentication, also set KV_CA and KV_TOKEN.
+            at \(TargetOptions.defaultURL). For TLS and authentication, also set KV_CA and KV_TOKEN.
             """, valueName: "urls"))
     var url: String?
 
@@ -70,7 +70,7 @@ struct TargetOptions: ParsableArguments {
     var endpoints: [Endpoint] {
         // The built-in cluster has no tokens, and a token must not go to a guessed port.
         let triesNodes = Self.variable("KV_TOKEN") == nil
-        return (urls ?? [Self.standardURL] + (triesNodes ? Self.standardNodes : [])).map(endpoint)
+        return (urls ?? [Self.defaultURL] + (triesNodes ? Self.defaultNodeURLs : [])).map(endpoint)
     }
 
     private func client(to destination: EndpointProbe.Destination) -> CommandClient {

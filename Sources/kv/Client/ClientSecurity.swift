@@ -22,6 +22,6 @@ enum ClientSecurity {
 
     /// The transport for a process that belongs to `cluster`.
     static func member(of cluster: ServerSecurity) -> Transport {
-        Transport(Access(encryption: cluster.certificates?.client, token: nil))
+        Transport(Access(tlsSettings: cluster.certificates?.client, token: nil))
     }
 }

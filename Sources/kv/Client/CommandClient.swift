@@ -47,7 +47,7 @@ final class CommandClient: Sendable {
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerResponse {
         if method == .get, probe.destination == .anyServer { return try await read(target, headers) }
-        return try await oneAtATime(isWrite: method != .get) { server async throws(CommandFailure) in
+        return try await withFailover(isWrite: method != .get) { server async throws(CommandFailure) in
             try await server.request(method, target, headers: headers, body: body)
         }
     }
@@ -58,7 +58,7 @@ final class CommandClient: Sendable {
     {
         // A second call means that the previous stream broke.
         if let previous = state.locked({ $0.selection }) { demote(previous.index) }
-        return try await oneAtATime(isWrite: false) { server async throws(CommandFailure) in
+        return try await withFailover(isWrite: false) { server async throws(CommandFailure) in
             try await server.events(target, after: id, heartbeatSeconds: heartbeatSeconds)
         }
     }
@@ -126,7 +126,7 @@ final class CommandClient: Sendable {
     /// Tries the endpoints one at a time. Each attempt gets the whole timeout, because cutting a write short would make
     /// its outcome unknown. To bound the total time, failover stops once the timeout has passed. A node without a
     /// quorum rejects a write before the timeout.
-    private func oneAtATime<Value>(
+    private func withFailover<Value>(
         isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
     ) async throws(CommandFailure) -> Value {
         let cutoff = ContinuousClock.now + timeout

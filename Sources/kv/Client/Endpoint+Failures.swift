@@ -7,25 +7,25 @@ import KVSystem
 extension Endpoint {
     /// The error for a request that got no response.
     /// - Parameter expiry: describes the expired certificate, if one made the handshake fail.
-    func failure(_ silence: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
-        var message = "no response from \(url): \(silence.reason)"
-        if silence.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
-        if silence.isClosedByServer, url.hasPrefix("http://") {
+    func failure(_ transportFailure: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
+        var message = "no response from \(url): \(transportFailure.reason)"
+        if transportFailure.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
+        if transportFailure.isClosedByServer, url.hasPrefix("http://") {
             message += " (if the cluster uses TLS, use an https:// URL)"
         }
-        guard isWrite, !silence.isUnsent else {
-            var failure = CommandFailure(.error, message, isTransient: silence.isTransient)
+        guard isWrite, !transportFailure.isUnsent else {
+            var failure = CommandFailure(.error, message, isTransient: transportFailure.isTransient)
             failure.hadNoEffect = true
             return failure
         }
         return CommandFailure(
             .outcomeUnknown, message + "; the write may take effect now, later or never",
-            isTransient: silence.isTransient)
+            isTransient: transportFailure.isTransient)
     }
 
     func failure(_ response: ServerResponse, isWrite: Bool) -> CommandFailure {
         guard let problem = ProblemDocument(response.body), problem.code != nil else {
-            return Endpoint.foreign(response, from: url, isWrite: isWrite)
+            return Endpoint.foreignResponseFailure(response, from: url, isWrite: isWrite)
         }
         var failure = Endpoint.failure(status: response.status, problem, isWrite: isWrite)
         failure.status = response.status
@@ -63,7 +63,7 @@ extension Endpoint {
 
     /// The error for a response that did not come from the store, but perhaps from a proxy, a login page or another
     /// server. A write may still have reached the store, unless the status is 3xx or 4xx.
-    static func foreign(_ response: ServerResponse, from url: String, isWrite: Bool) -> CommandFailure {
+    static func foreignResponseFailure(_ response: ServerResponse, from url: String, isWrite: Bool) -> CommandFailure {
         let server = response.header("server")
         let who = server.isEmpty ? "" : " (server: \(server))"
         let message =

@@ -46,12 +46,12 @@ struct Endpoint: Sendable {
     }
 
     /// Checks the address and the credentials without sending anything.
-    func validate() throws(CommandFailure) { _ = try connections() }
+    func validate() throws(CommandFailure) { _ = try validatedConnection() }
 
     /// Returns the validated address and transport.
     /// - Throws: `CommandFailure` if the address or an environment variable is invalid, or a token would be sent
     ///   without TLS.
-    private func connections() throws(CommandFailure) -> (ServerAddress, Transport) {
+    private func validatedConnection() throws(CommandFailure) -> (ServerAddress, Transport) {
         let (address, transport) = (try address.get(), try transport.get())
         guard transport.access.mayBeSent(to: address) else {
             throw CommandFailure(
@@ -68,7 +68,7 @@ struct Endpoint: Sendable {
     func send(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerResponse {
-        let (address, transport) = try connections()
+        let (address, transport) = try validatedConnection()
         do throws(TransportFailure) {
             return try await transport.send(
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
@@ -78,8 +78,8 @@ struct Endpoint: Sendable {
         }
     }
 
-    private func expiredCertificate(after silence: TransportFailure) async -> String? {
-        guard silence.isUntrusted else { return nil }
+    private func expiredCertificate(after transportFailure: TransportFailure) async -> String? {
+        guard transportFailure.isUntrusted else { return nil }
         return await CertificateDates.problem(at: url, authority: TargetOptions.variable("KV_CA"))
     }
 
@@ -92,7 +92,7 @@ struct Endpoint: Sendable {
         let response = try await send(method, target, headers: headers, body: body)
         if response.status >= 300 { throw failure(response, isWrite: method != .get) }
         guard !target.hasPrefix("/kv/") || response.isFromNode else {
-            throw Endpoint.foreign(response, from: url, isWrite: method != .get)
+            throw Endpoint.foreignResponseFailure(response, from: url, isWrite: method != .get)
         }
         return response
     }
@@ -102,7 +102,7 @@ struct Endpoint: Sendable {
     func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
         -> EventStream
     {
-        let (address, transport) = try connections()
+        let (address, transport) = try validatedConnection()
         let response: Transport.EventResponse
         do throws(TransportFailure) {
             response = try await transport.events(
@@ -120,9 +120,9 @@ struct Endpoint: Sendable {
     /// A client for bulk operations on this address's whole cluster. Requests go directly to each key's leader, and
     /// writes that were not applied are retried until `timeout`.
     func store(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
-        let (address, transport) = try connections()
+        let (address, transport) = try validatedConnection()
         var addresses = [address]
-        for fallback in fallbacks { addresses.append(try fallback.connections().0) }
+        for fallback in fallbacks { addresses.append(try fallback.validatedConnection().0) }
         return StoreClient(addresses, transport, timeout)
     }
 

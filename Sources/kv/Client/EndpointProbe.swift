@@ -58,7 +58,9 @@ struct EndpointProbe: Sendable {
         }
         guard let node = identity.node, destination != .node(node) else { return endpoint }
         guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
-        if response.status != 200 || identity.isInMinority, hasAlternatives { await Race.pause(Self.notReadyDelay) }
+        if response.status != 200 || identity.isInMinority, hasAlternatives {
+            await Race.sleepUnlessCancelled(Self.notReadyDelay)
+        }
         return endpoint
     }
 
@@ -67,7 +69,7 @@ struct EndpointProbe: Sendable {
     private func isInDefaultEmbeddedCluster(
         _ endpoint: Endpoint, _ identity: ServerHealth
     ) async throws(CommandFailure) -> Bool {
-        guard let url = identity.controller, url == TargetOptions.standardControlPorts[endpoint.url] else {
+        guard let url = identity.controller, url == TargetOptions.defaultControlURLs[endpoint.url] else {
             return false
         }
         let port: Endpoint = endpoint.sibling(at: url)

@@ -35,7 +35,7 @@ enum Race {
                         }
                     }
                     group.addTask {
-                        await pause(headStart)
+                        await sleepUnlessCancelled(headStart)
                         return .slow(index)
                     }
                 }
@@ -51,7 +51,7 @@ enum Race {
     }
 
     /// Sleeps, and returns early when another attempt has won the race.
-    static func pause(_ duration: Duration) async {
+    static func sleepUnlessCancelled(_ duration: Duration) async {
         do { try await Task.sleep(for: duration) } catch { return }
     }
 }

@@ -3,48 +3,48 @@ struct Retry: Sendable {
     private static let interval = Duration.milliseconds(500)
 
     /// The retry timeout. No attempt starts later than this after the first attempt.
-    let limit: Duration
+    let timeout: Duration
     let now: @Sendable () -> ContinuousClock.Instant
-    let pause: @Sendable (Duration) async throws -> Void
+    let sleeper: @Sendable (Duration) async throws -> Void
 
     init(
-        for limit: Duration, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
-        pause: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
+        for timeout: Duration, now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
+        sleeper: @escaping @Sendable (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
     ) {
-        self.limit = limit
+        self.timeout = timeout
         self.now = now
-        self.pause = pause
+        self.sleeper = sleeper
     }
 
     /// - Parameters:
     ///   - explanation: builds the timeout message from the message of the last failure.
-    ///   - ask: one attempt; transient failures are retried.
-    /// - Throws: permanent failures of `ask`, unchanged; after the timeout, the last failure with its own code and the
-    ///   explanation; the errors of `pause`.
+    ///   - attempt: one attempt; transient failures are retried.
+    /// - Throws: permanent failures of `attempt`, unchanged; after the timeout, the last failure with its own code and
+    ///   the explanation; the errors of `sleeper`.
     func run<Response>(
-        explanation: (_ last: String) -> String, _ ask: () async throws -> Response
+        explanation: (_ last: String) -> String, _ attempt: () async throws -> Response
     ) async throws -> Response {
-        let deadline = now() + limit
+        let deadline = now() + timeout
         while true {
             do {
-                return try await ask()
+                return try await attempt()
             } catch let failure as CommandFailure where failure.isTransient {
                 guard now() + Retry.interval <= deadline else {
                     throw CommandFailure(failure.code, explanation(failure.message), isTransient: true)
                 }
             }
-            try await pause(Retry.interval)
+            try await sleeper(Retry.interval)
         }
     }
 
     /// Like `run`, for long waits: prints each new reason to standard error.
-    func runReportingWaits<Response>(_ ask: () async throws -> Response) async throws -> Response {
+    func runReportingWaits<Response>(_ attempt: () async throws -> Response) async throws -> Response {
         var reported: String?
         return try await run {
             "timed out: \($0)"
         } _: {
             do {
-                return try await ask()
+                return try await attempt()
             } catch let failure as CommandFailure where failure.isTransient {
                 if reported != failure.message { Output.note("waiting: \(failure.message)") }
                 reported = failure.message

@@ -64,7 +64,9 @@ struct BenchCluster: AsyncParsableCommand {
         Terminal.write(Array(Terminal.printable(report.text, keepingLines: true).utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
-        if let fault = result.fault { throw CommandFailure(.error, "the results are invalid: \(fault)") }
+        if let invalidReason = result.invalidReason {
+            throw CommandFailure(.error, "the results are invalid: \(invalidReason)")
+        }
     }
 
     private func measure(_ plan: LoadPlan) async throws -> LoadResult {

@@ -22,7 +22,7 @@ struct CompareBackends: AsyncParsableCommand {
             """)
 
     /// Below this number of keys, a backend's fixed overhead distorts the results.
-    private static let fewKeys = 1000
+    private static let minimumReliableKeyCount = 1000
 
     @Option(help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"), completion: .directory)
     var path = "."
@@ -87,7 +87,7 @@ struct CompareBackends: AsyncParsableCommand {
         }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
         var warnings = [Build.warning, directory.warning].compactMap(\.self)
-        if data.count < CompareBackends.fewKeys {
+        if data.count < CompareBackends.minimumReliableKeyCount {
             warnings.append("with only \(counted(data.count, "key")), fixed overhead distorts the results")
         }
         for warning in warnings { Output.note("warning: \(warning)") }

@@ -15,7 +15,7 @@ struct Config: AsyncParsableCommand {
         @Argument(help: "The configuration file. Equivalent to --config.", completion: .file(extensions: ["json"]))
         var file: String?
 
-        func chosen() throws -> ConfigurationOptions {
+        func resolvedOptions() throws -> ConfigurationOptions {
             guard file == nil || options.config == nil else {
                 throw ValidationError("specify the file either as an argument or with --config, not both")
             }
@@ -36,7 +36,7 @@ struct Config: AsyncParsableCommand {
         @OptionGroup var source: Source
 
         func run() async throws {
-            let options = try source.chosen()
+            let options = try source.resolvedOptions()
             let overrides = options.overrides()
             let file = try options.read(overrides)
             let (configuration, warnings) = try BackendCheck.load(
@@ -64,7 +64,7 @@ struct Config: AsyncParsableCommand {
         @OptionGroup var source: Source
 
         func run() async throws {
-            let options = try source.chosen()
+            let options = try source.resolvedOptions()
             let json: String = try options.load(options.overrides()).json(hidingSecretsOf: BackendRegistry.standard)
             Terminal.write(Output.json(Array(json.utf8)))
         }

@@ -47,7 +47,7 @@ struct ConvertBackend: AsyncParsableCommand {
                 "--to and --from must be different directories, because the old data is kept until the copy is verified"
             )
         }
-        if access("\(target.path)/.kv", F_OK) != 0 { try DataDirectory.requireOutsideOthers(target.path) }
+        if access("\(target.path)/.kv", F_OK) != 0 { try DataDirectory.requireNotNested(target.path) }
         let options = try BackendOption.parse(option, plugin: plugin)
         let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {
             let summary = try convert(source, to: target, options: options, partitions: partitions)
@@ -58,19 +58,19 @@ struct ConvertBackend: AsyncParsableCommand {
             summary.records == 0 && summary.wasResumed
                 ? "completed the interrupted conversion"
                 : "copied \(counted(summary.records, "record")) to \(target.path) and verified the copy")
-        var fate = "\(source.path) is no longer needed and cannot be opened again"
+        var oldDirectoryAdvice = "\(source.path) is no longer needed and cannot be opened again"
         if summary.inconsistentPartitions > 0 {
             Output.note(
                 "the records of \(counted(summary.inconsistentPartitions, "partition")) did not match their digest: "
                     + "the node quarantines corrupt replicas when it starts, and they are rebuilt from their peers")
-            fate = "keep \(source.path) until then, because its files may hold the missing records"
+            oldDirectoryAdvice = "keep \(source.path) until then, because its files may hold the missing records"
         }
         guard !JoinedDirectory(target.path).hasJoined else {
-            return Output.note("now run `kv node --data-dir \(target.path)`; \(fate)")
+            return Output.note("now run `kv node --data-dir \(target.path)`; \(oldDirectoryAdvice)")
         }
         let shown = options.masking(try BackendRegistry.factory(type: target.type).secretNames(among: options))
         if shown != options { Output.note("in the next line, replace \(OptionDeclaration.mask) with the real value") }
-        Output.note("now set \"backend\": \(target.configuration(shown)) in the configuration; \(fate)")
+        Output.note("now set \"backend\": \(target.configuration(shown)) in the configuration; \(oldDirectoryAdvice)")
     }
 
     private func convert(
@@ -129,7 +129,7 @@ struct BackendLocation {
                 its new backend to complete the move, then use \(path)/.kv-old-...
                 """)
         }
-        guard let type = try DataDirectory.occupant(of: path),
+        guard let type = try DataDirectory.storedBackendType(of: path),
             let partitions = try FolderMarker.partitions(of: DataDirectory.backendPath(of: path))
         else {
             throw CommandFailure(.error, "\(path) is not a node's data directory")
@@ -173,6 +173,6 @@ struct BackendLocation {
     private static func standard(_ path: String) -> String {
         // An empty path does not name a directory, not even the current one.
         guard !path.isEmpty else { return path }
-        return DataDirectory.place(of: URL(filePath: path).standardizedFileURL.path)
+        return DataDirectory.canonicalPath(of: URL(filePath: path).standardizedFileURL.path)
     }
 }

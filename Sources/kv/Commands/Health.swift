@@ -19,7 +19,7 @@ struct Health: AsyncParsableCommand {
     func run() async throws {
         let path: String = rollout ? "/readyz/rollout" : "/readyz"
         let timeout = Duration.milliseconds(target.requestedTimeout?.milliseconds ?? 2_000)
-        let endpoints = (target.urls ?? [TargetOptions.standardURL]).map { Endpoint(url: $0, timeout: timeout) }
+        let endpoints = (target.urls ?? [TargetOptions.defaultURL]).map { Endpoint(url: $0, timeout: timeout) }
         var failures: [String] = []
         for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint, path) })
         }) {

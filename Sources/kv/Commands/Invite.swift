@@ -82,10 +82,10 @@ struct Invite: AsyncParsableCommand {
         guard let address else {
             throw ValidationError("--address is required, because the node's certificate must name its host")
         }
-        let besideCA = ProcessInfo.processInfo.environment["KV_CA"].map {
+        let caDirectory = ProcessInfo.processInfo.environment["KV_CA"].map {
             URL(fileURLWithPath: $0).deletingLastPathComponent().path
         }
-        let directory = SecurityDirectory(path: securityDir ?? cluster?.securityDirectory ?? besideCA ?? ".")
+        let directory = SecurityDirectory(path: securityDir ?? cluster?.securityDirectory ?? caDirectory ?? ".")
         guard directory.has("ca.key") else {
             throw CommandFailure(
                 .error,

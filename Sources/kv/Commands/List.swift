@@ -36,13 +36,13 @@ struct List: AsyncParsableCommand {
 
     func run() async throws {
         let reader: KeyReader = KeyReader(target, node: node)
-        var left = limit ?? Int.max
+        var remaining = limit ?? Int.max
         var cursor: String?
         var incomplete: Set<Int> = []
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
             let (stored, response) = try await reader.list(
-                prefix, cursor: cursor, limit: min(left, List.pageLength),
+                prefix, cursor: cursor, limit: min(remaining, List.pageLength),
                 [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
                 records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
@@ -59,10 +59,10 @@ struct List: AsyncParsableCommand {
                     }
                 }
             }
-            left -= page.keys.count
+            remaining -= page.keys.count
             incomplete.formUnion(page.incomplete)
             cursor = page.nextCursor
-        } while cursor != nil && left > 0
+        } while cursor != nil && remaining > 0
         if output.output == .table { table.print() }
         guard incomplete.isEmpty else {
             throw CommandFailure(

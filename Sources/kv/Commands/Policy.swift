@@ -50,7 +50,8 @@ struct Policy: AsyncParsableCommand {
         lines.forEach(dryRun ? Output.line : Output.note)
         guard !dryRun else { return Output.note("dry run: nothing was changed") }
         if document.map({ $0.removed > $0.added }) ?? (wanted.replicas < current.replicas), !yes { try confirm() }
-        let body = PolicyDocument.Wanted(replicas: wanted.replicas, writeQuorum: wanted.write, readQuorum: wanted.read)
+        let body = PolicyDocument.UpdateBody(
+            replicas: wanted.replicas, writeQuorum: wanted.write, readQuorum: wanted.read)
         try show(
             try await client.request(
                 .put, "/policy", headers: [("Content-Type", "application/json")],

@@ -69,7 +69,7 @@ struct Recover: AsyncParsableCommand {
         let document = try client.decode(RecoveryDocument.self, from: response)
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
-            let state: String? = node.empty == true ? "running without data" : Recover.words[node.state.rawValue]
+            let state: String? = node.empty == true ? "running without data" : Recover.stateLabels[node.state.rawValue]
             table.add(node.name, state ?? node.state.rawValue, Recover.text(node.mapEpoch), Recover.text(node.keys))
         }
         table.print()
@@ -89,7 +89,7 @@ struct Recover: AsyncParsableCommand {
 
     private var lists: [(String, [String])] { [("restored", restored), ("include", include), ("exclude", exclude)] }
 
-    private static let words = [
+    private static let stateLabels = [
         "answered": "responded", "put_back": "restored from backup", "silent": "not responding",
     ]
 
@@ -138,7 +138,7 @@ struct Recover: AsyncParsableCommand {
         if let partitions = document.withoutQuorum {
             lines.append("\(counted(partitions.count, "partition")) will continue with the intact replicas alone")
         }
-        if !document.mustBeOff.isEmpty {
+        if !document.nodesToStop.isEmpty {
             let isController: Bool = document.incomplete.isEmpty && document.withoutQuorum == nil
             lines += [
                 "\(document.processesToStop) must be stopped, because a node that is only cut off "
@@ -147,7 +147,7 @@ struct Recover: AsyncParsableCommand {
                     + (isController ? "" : "; afterwards it can return only as a new, empty member"),
             ]
         }
-        if let remark = advice(document).remarkOnNumbers { lines.append(remark) }
+        if let remark = advice(document).noteOnUnnamedNodes { lines.append(remark) }
         return lines + [
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster",
             "to apply this plan: \(target.addingURL(advice(document).applyCommand))",

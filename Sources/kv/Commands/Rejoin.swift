@@ -50,7 +50,7 @@ struct Rejoin: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let directory = ExistingDirectory(path: DataDirectory.place(of: dataDir))
+        let directory = ExistingDirectory(path: DataDirectory.canonicalPath(of: dataDir))
         try directory.check()
         if asNew, try directory.hasData() { try await requireNonMember(directory) }
         let isNew: Bool = !FileManager.default.fileExists(atPath: directory.path)

@@ -19,7 +19,7 @@ extension Security {
                 certificates, and close the connections that may have used them.
                 """)
 
-        @OptionGroup var place: Place
+        @OptionGroup var place: DirectoryOptions
         @Flag(help: "Remove all CAs but the newest from ca.crt.") var finish = false
 
         func run() async throws {
@@ -43,7 +43,7 @@ extension SecurityDirectory {
     /// Warns if the CA expires before a new certificate would.
     /// - Throws: if the CA has expired, because no process would accept the certificate.
     func checkAuthority() throws {
-        let (end, now) = (try authorityEnd(), Date())
+        let (end, now) = (try caExpiry(), Date())
         let (day, advice) = (end.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")
         guard end > now else { throw CommandFailure(.error, "the CA in \(path)/ca.crt expired on \(day); \(advice)") }
         guard end < now + SecurityDirectory.certificateLifetime else { return }

@@ -145,7 +145,7 @@ struct RunNode: AsyncParsableCommand {
     /// The arguments that start this node; see `NodeLaunch.arguments`. The paths are absolute, because an operator may
     /// run the command in any directory.
     private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
-        let directory: [String] = ["--data-dir", DataDirectory.place(of: node.backend.path)]
+        let directory: [String] = ["--data-dir", DataDirectory.canonicalPath(of: node.backend.path)]
         if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }
         let file: [String] =
             server.configuration.path(overrides).map { ["--config", URL(fileURLWithPath: $0).path] } ?? []

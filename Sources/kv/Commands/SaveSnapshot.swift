@@ -169,11 +169,11 @@ struct SaveSnapshot: AsyncParsableCommand {
     }
 
     /// Fetches a complete page. The request is repeated if a partition could not be listed.
-    static func page(_ repetition: Retry, ask: () async throws -> KeysDocument) async throws -> KeysDocument {
-        try await repetition.run {
+    static func page(_ retrier: Retry, fetchPage: () async throws -> KeysDocument) async throws -> KeysDocument {
+        try await retrier.run {
             "cannot save a complete snapshot: \($0); run `kv status` for details"
         } _: {
-            let page = try await ask()
+            let page = try await fetchPage()
             guard page.incomplete.isEmpty else {
                 throw CommandFailure(
                     .noQuorum, "\(counted(page.incomplete.count, "partition")) could not be listed", isTransient: true)

@@ -24,7 +24,7 @@ struct Security: AsyncParsableCommand {
         ])
 
     /// The options that locate the directory with the certificates and tokens.
-    struct Place: ParsableArguments {
+    struct DirectoryOptions: ParsableArguments {
         @OptionGroup var source: ConfigurationOptions
 
         func load() throws -> (cluster: ClusterConfiguration, directory: SecurityDirectory) {
@@ -48,7 +48,7 @@ struct Security: AsyncParsableCommand {
             abstract: "Create the CA, process certificates and admin token if they are missing.",
             discussion: "Requires openssl. Certificates that expire within 30 days are renewed.")
 
-        @OptionGroup var place: Place
+        @OptionGroup var place: DirectoryOptions
         @Flag(help: "Renew all process certificates, for example after host names change.") var renew = false
 
         func run() async throws {

@@ -40,8 +40,8 @@ struct Status: AsyncParsableCommand {
             {
                 let response = try await client.request(.get, "/health")
                 let health = try client.decode(HealthDocument.self, from: response)
-                if let unhealthyReason = health.unhealthyReason {
-                    throw CommandFailure(.error, unhealthyReason, isTransient: true)
+                if let reasonNotToStopNode = health.reasonNotToStopNode {
+                    throw CommandFailure(.error, reasonNotToStopNode, isTransient: true)
                 }
                 return response
             })
@@ -55,7 +55,7 @@ struct Status: AsyncParsableCommand {
             // Add advice only for explicit URLs. The error for the default address already explains how to start
             // `kv up`.
             if target.urls != nil {
-                lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) }
+                lines += ["what to do:"] + Advice.stepsWithoutResponse.flatMap { $0.lines(for: target) }
             }
             var failure: CommandFailure = error
             failure.message = lines.joined(separator: "\n")
@@ -137,7 +137,7 @@ struct Nodes: AsyncParsableCommand {
 
 extension HealthDocument {
     /// Why it is not yet safe to stop another node; `nil` if it is safe.
-    fileprivate var unhealthyReason: String? {
+    fileprivate var reasonNotToStopNode: String? {
         if verdict != "ok" { return "the cluster is \(verdict): \(Output.clauses(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {

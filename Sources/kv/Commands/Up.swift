@@ -31,7 +31,7 @@ struct Up: AsyncParsableCommand {
         let path = source.path(overrides)
         ProcessLimits.prepare()
         let backend = cluster.controller?.backend ?? cluster.nodes[0].backend
-        let lock = try InstanceLock(path: ClusterSupervisor.beside(backend.path, ".up"))
+        let lock = try InstanceLock(path: ClusterSupervisor.siblingPath(backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
         try await Up.requireFreePorts(of: cluster)
         let origin: String = path.map { "from \($0)" } ?? "built-in configuration"
@@ -59,7 +59,7 @@ struct Up: AsyncParsableCommand {
         for node in cluster.nodes { listeners += [(node.name, node.control?.listen), (node.name, node.listen)] }
         for case (let name, let address?) in listeners {
             do {
-                try await ThisMachine.listenBriefly(on: address)
+                try await ThisMachine.checkCanListen(on: address)
             } catch let error as IOError {
                 let problem = HTTPServerError(host: address.host, port: address.port, errno: error.errnoCode)
                 throw CommandFailure(.error, "cannot start \(name): \(problem)")

@@ -62,12 +62,12 @@ struct Upgrade: AsyncParsableCommand {
             let client = target.controller()
             let node = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, node + "/hand-over")
-            try await until { try await client.document(node, as: NodeDocument.self).leading == 0 }
-            try await refreshHints(client)
+            try await waitUntil { try await client.document(node, as: NodeDocument.self).leading == 0 }
+            try await refreshLeaderHints(client)
             let upgrade = try await client.document("/upgrade", as: UpgradeDocument.self)
             // Only nodes at cluster level 5 rely on the controller to reject their clients' requests.
             if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
-                try await until {
+                try await waitUntil {
                     // The request is repeated, because the node's last heartbeat may have claimed leadership that other
                     // nodes had already taken over.
                     _ = try await client.request(.post, node + "/hand-over")
@@ -80,7 +80,7 @@ struct Upgrade: AsyncParsableCommand {
             Output.note("\(name) is no longer a leader; restart it with the new binary")
         }
 
-        private func until(_ isDone: () async throws -> Bool) async throws {
+        private func waitUntil(_ isDone: () async throws -> Bool) async throws {
             for _ in 0..<Self.timeout * 4 {
                 if try await isDone() { return }
                 try await Task.sleep(for: .milliseconds(250))
@@ -92,7 +92,7 @@ struct Upgrade: AsyncParsableCommand {
         /// Makes every other node discover the new leaders. A node without a replica of a partition caches the
         /// partition's last leader, and requests that it forwards to that leader during the shutdown would get no
         /// response.
-        private func refreshHints(_ client: CommandClient) async throws {
+        private func refreshLeaderHints(_ client: CommandClient) async throws {
             let nodes = try await client.document("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {
                 do throws(CommandFailure) {

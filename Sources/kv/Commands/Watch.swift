@@ -26,7 +26,7 @@ struct Watch: AsyncParsableCommand {
               kv watch config/ --exec 'systemctl reload app'
             """)
 
-    static let pause = Duration.milliseconds(500)
+    static let retryDelay = Duration.milliseconds(500)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -70,14 +70,14 @@ struct Watch: AsyncParsableCommand {
         let path = target.query(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
         var watching = WatchState(
-            left: count ?? .max, format: output.output ?? .raw,
+            remaining: count ?? .max, format: output.output ?? .raw,
             hidesInternal: key == nil && records.hides(under: prefix))
         if initial { watching.initial = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
         watching.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
         while true {
             // Leaders keep only recent changes, so reconnect immediately if the stream has been open for a while.
-            let nextAttempt = ContinuousClock.now + Watch.pause
+            let nextAttempt = ContinuousClock.now + Watch.retryDelay
             do {
                 var events = try await client.events(path, after: watching.id, heartbeatSeconds: seconds)
                 while let event = try await client.next(&events) {
@@ -96,7 +96,7 @@ struct Watch: AsyncParsableCommand {
 
 /// The state of a running watch: its position and its output so far.
 private struct WatchState {
-    var left: Int
+    var remaining: Int
     let format: OutputFormat
     let hidesInternal: Bool
     var initial: InitialKeys?
@@ -106,9 +106,9 @@ private struct WatchState {
     private(set) var hasBegun = false
     private var isInterrupted = false
 
-    init(left: Int, format: OutputFormat, hidesInternal: Bool) {
+    init(remaining: Int, format: OutputFormat, hidesInternal: Bool) {
         self.hidesInternal = hidesInternal
-        self.left = left
+        self.remaining = remaining
         self.format = format
     }
 
@@ -129,10 +129,10 @@ private struct WatchState {
             if let change, hides(change) || initial?.covers(change) == true { break }
             show(event, change)
             if let change { try await command?.run(after: change) }
-            left -= 1
+            remaining -= 1
         default: break
         }
-        return left > 0
+        return remaining > 0
     }
 
     mutating func interrupted(_ why: String) {

@@ -74,11 +74,11 @@ struct CompareRunner: Sendable {
     /// Checks that a plugin can be measured, and returns the names of its secret options.
     private func inspect(_ index: Int, in workspace: String) async throws -> Set<String> {
         let outcome = try await run(.inspect, index, in: workspace) { _ in }
-        guard outcome.ending != .signal(SIGALRM) else {
+        guard outcome.termination != .signal(SIGALRM) else {
             throw CommandFailure(
                 .error,
                 "cannot measure \(backends[index].name): it did not open a new store and write to it within "
-                    + "\(CompareWorker.inspectionSeconds) s; check its options, and any server that it uses")
+                    + "\(CompareWorker.inspectionTimeoutSeconds) s; check its options, and any server that it uses")
         }
         switch outcome.result {
         case .inspected(let secrets): return secrets
@@ -92,8 +92,8 @@ struct CompareRunner: Sendable {
     private func checkDurability(_ index: Int, in workspace: String) async throws -> CompareDurability {
         progress.note("checking that \(backends[index].name) is durable")
         let outcome = try await run(.checkDurability, index, in: workspace) { _ in }
-        if outcome.ending == .signal(SIGALRM) {
-            return .notChecked("it timed out after \(DurabilityCheck.limitSeconds) s")
+        if outcome.termination == .signal(SIGALRM) {
+            return .notChecked("it timed out after \(DurabilityCheck.timeoutSeconds) s")
         }
         return outcome.durability ?? .failed(outcome.reason)
     }
@@ -119,7 +119,7 @@ struct CompareRunner: Sendable {
                     }
                     if let metrics = outcome.metrics {
                         rows[index].add(metrics)
-                    } else if rows[index].durability.isEstablished {
+                    } else if rows[index].durability.isKnownDurable {
                         throw failure(index, outcome)
                     } else {
                         // The recommendation does not depend on this backend, so the remaining backends are still worth
@@ -155,14 +155,14 @@ struct CompareRunner: Sendable {
             case nil: if !line.isEmpty { reports.state.locked { $0.lastLine = String(line.prefix(500)) } }
             }
         }
-        let ending = await withTaskCancellationHandler {
-            await child.ending
+        let termination = await withTaskCancellationHandler {
+            await child.termination
         } onCancel: {
-            child.destroy()
+            child.forceKill()
         }
         try Task.checkCancellation()
         let state = reports.state.locked { $0 }
-        return Outcome(ending: ending, result: state.result, lastLine: state.lastLine)
+        return Outcome(termination: termination, result: state.result, lastLine: state.lastLine)
     }
 
     /// The messages that a running child has sent.
@@ -172,22 +172,22 @@ struct CompareRunner: Sendable {
 
     /// The result of a child. It is valid only if the child also exited cleanly.
     private struct Outcome {
-        let ending: ChildProcess.Termination
+        let termination: ChildProcess.Termination
         let result: CompareWorker.Message?
         let lastLine: String?
 
         var metrics: CompareMetrics? {
-            if ending == .status(0), case .finished(let metrics) = result { metrics } else { nil }
+            if termination == .status(0), case .finished(let metrics) = result { metrics } else { nil }
         }
 
         var durability: CompareDurability? {
-            if ending == .status(0), case .checked(let durability) = result { durability } else { nil }
+            if termination == .status(0), case .checked(let durability) = result { durability } else { nil }
         }
 
         /// Why there is no valid result.
         var reason: String {
             if case .failed(let message) = result { return message }
-            return "its process \(ending)" + (lastLine.map { ": \($0)" } ?? "")
+            return "its process \(termination)" + (lastLine.map { ": \($0)" } ?? "")
         }
     }
 }

@@ -32,7 +32,7 @@ enum CompareWorker {
     }
 
     /// The timeout for inspecting a plugin. If the plugin hangs, SIGALRM then terminates the process.
-    static let inspectionSeconds: UInt32 = 60
+    static let inspectionTimeoutSeconds: UInt32 = 60
 
     private static let flag = "--backend-compare-worker"
     /// The prefix of each message, which distinguishes it from a plugin's own output.
@@ -69,7 +69,7 @@ enum CompareWorker {
         var options: [String: OptionValue] = candidate.options
         options[BackendFactory.libraryOption] = candidate.library.map(OptionValue.string)
         if case .inspect = job.work {
-            alarm(inspectionSeconds)
+            alarm(inspectionTimeoutSeconds)
             let factory: BackendFactory = try BackendRegistry.factory(type: candidate.type)
             try StoreLocation.requireMeasurable(factory, options: options, in: job.directory)
             return .inspected(secrets: factory.secretNames(among: options))

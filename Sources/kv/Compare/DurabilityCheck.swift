@@ -8,11 +8,11 @@ import KVProtocols
 /// may do it.
 enum DurabilityCheck {
     /// The timeout of the check. If the plugin hangs, SIGALRM then terminates the process.
-    static let limitSeconds: UInt32 = 600
+    static let timeoutSeconds: UInt32 = 600
 
     /// - Parameter directory: an existing directory on the disk to test.
     static func run(_ candidate: CompareCandidate, in directory: String) throws -> CompareDurability {
-        alarm(limitSeconds)
+        alarm(timeoutSeconds)
         let factory = try BackendRegistry.factory(type: candidate.type)
         var options = candidate.options
         options[BackendFactory.libraryOption] = candidate.library.map(OptionValue.string)

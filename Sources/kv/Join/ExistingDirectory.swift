@@ -9,7 +9,9 @@ struct ExistingDirectory {
     /// The absolute path.
     let path: String
 
-    func hasData() throws -> Bool { try DataDirectory.occupant(of: path) != nil || DataDirectory.isBeingSetAside(path) }
+    func hasData() throws -> Bool {
+        try DataDirectory.storedBackendType(of: path) != nil || DataDirectory.isBeingSetAside(path)
+    }
 
     /// Whether the directory has a journal, which only nodes write.
     func hasJournal() throws -> Bool {
@@ -21,8 +23,8 @@ struct ExistingDirectory {
     /// Checks that the directory can be used, without changing it.
     /// - Throws: if a process is using the directory, or if it holds anything other than a node's data.
     func check() throws {
-        guard try !hasData() else { return try DataDirectory.claim(path).release() }
-        try DataDirectory.requireOutsideOthers(path)
+        guard try !hasData() else { return try DataDirectory.exclusiveLock(path).release() }
+        try DataDirectory.requireNotNested(path)
         guard FileManager.default.fileExists(atPath: path) else { return }
         let others: [String] = try FileManager.default.contentsOfDirectory(atPath: path).filter {
             $0 != "lost+found" && !$0.hasPrefix(".kv")

@@ -15,30 +15,31 @@ struct JoinedDirectory {
     private let files: SecurityDirectory
 
     init(_ dataDirectory: String) {
-        path = DataDirectory.place(of: dataDirectory)
+        path = DataDirectory.canonicalPath(of: dataDirectory)
         files = SecurityDirectory(path: Enrollment.directory(in: path))
     }
 
     var hasJoined: Bool { files.has(Enrollment.fileName) }
 
     func configuration() throws -> JoinConfiguration {
-        located(
+        relocated(
             try JoinConfiguration(
                 text: files.read(Self.configurationName), source: "\(files.path)/\(Self.configurationName)"))
     }
 
     /// Points the configuration at this directory, which may have been moved or mounted elsewhere.
-    func located(_ configuration: JoinConfiguration) -> JoinConfiguration {
+    func relocated(_ configuration: JoinConfiguration) -> JoinConfiguration {
         var configuration = configuration
         configuration.set(dataDirectory: path, securityDirectory: files.path)
         return configuration
     }
 
     func requireEmpty() throws {
-        try DataDirectory.requireOutsideOthers(path)
+        try DataDirectory.requireNotNested(path)
         guard FileManager.default.fileExists(atPath: path) else { return }
         let names = try FileManager.default.contentsOfDirectory(atPath: path)
-        guard try DataDirectory.occupant(of: path) == nil, names.allSatisfy({ [".kv", "lost+found"].contains($0) })
+        guard try DataDirectory.storedBackendType(of: path) == nil,
+            names.allSatisfy({ [".kv", "lost+found"].contains($0) })
         else {
             throw CommandFailure(
                 .error,

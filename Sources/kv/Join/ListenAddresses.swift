@@ -4,7 +4,7 @@ import NIOPosix
 
 /// Chooses and checks the addresses of a joining node.
 struct ListenAddresses {
-    private static let portsTried = 500
+    private static let fallbackPortCount = 500
 
     /// The addresses of other nodes. They stay reserved while those nodes are down.
     let taken: Set<String>
@@ -30,7 +30,7 @@ struct ListenAddresses {
         // Skip the preferred port on loopback, where other joining nodes and other clusters share the machine.
         let isShared = Self.address(host: host, port: first)?.isLoopback == true
         var problem = "it is not a valid host"
-        for port in (isShared ? [] : [first]) + (fallback..<fallback + Self.portsTried).shuffled() {
+        for port in (isShared ? [] : [first]) + (fallback..<fallback + Self.fallbackPortCount).shuffled() {
             guard let address = Self.address(host: host, port: port) else { break }
             guard let found = await self.problem(listen: address, advertise: address) else { return address }
             problem = found
@@ -51,7 +51,7 @@ struct ListenAddresses {
     private func problem(listen: NetworkAddress, advertise: NetworkAddress) async -> String? {
         if taken.contains(advertise.description) { return "\(advertise) belongs to another node" }
         do {
-            try await ThisMachine.listenBriefly(on: listen)
+            try await ThisMachine.checkCanListen(on: listen)
             return nil
         } catch {
             return "cannot listen on \(listen) (\(error))"

@@ -33,7 +33,7 @@ struct NodeJoin {
         guard !source.contains("https://") else { throw Self.needsInvitation }
         guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
         let (client, target) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
-        var invitation = InvitationFile(cluster: try await Self.ask(client, target))
+        var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, target))
         let (configuration, cluster) = try await configure(invitation)
         try directory.create()
         invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, target))
@@ -83,7 +83,7 @@ struct NodeJoin {
             throw CommandFailure(.error, "the invitation is for the node \(name); omit --name")
         }
         var invitation = file
-        invitation.cluster = try await Self.ask(
+        invitation.cluster = try await Self.fetchJoinDocument(
             Self.client(for: file),
             "/join?name=\(name.percentEncoded)&cluster_id=\(ticket.cluster)&invitation=\(ticket.invitation)")
         invitation.cluster.invitation = file.cluster.invitation
@@ -116,7 +116,7 @@ struct NodeJoin {
         if configuration.text != saved {
             try Self.checkBackend(of: configuration)
             // Fails if the node is running.
-            let claim = try DataDirectory.claim(directory.path)
+            let claim = try DataDirectory.exclusiveLock(directory.path)
             defer { claim.release() }
             try directory.save(configuration)
         }
@@ -177,7 +177,7 @@ struct NodeJoin {
         }
         let backend = Self.defaultBackend(cluster: configuration.backendType, options: Array(backendOptions.keys))
         configuration.set(node: "backend", "type", to: backend)
-        configuration = directory.located(configuration)
+        configuration = directory.relocated(configuration)
         let cluster = try applyFlags(to: &configuration)
         try Self.checkBackend(of: configuration)
         for node in cluster.nodes { try await addresses.check(node) }
@@ -222,10 +222,10 @@ struct NodeJoin {
         guard let credentials = invitation.credentials else { return client(addresses.map { "http://\($0)" }) }
         let tls = try ClusterCertificates.client(
             ca: credentials.ca, certificate: credentials.certificate, key: credentials.key)
-        return client(addresses.map { "https://\($0)" }, Access(encryption: tls, token: nil))
+        return client(addresses.map { "https://\($0)" }, Access(tlsSettings: tls, token: nil))
     }
 
-    private static func ask(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
+    private static func fetchJoinDocument(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
         do {
             return try await Retry(for: retryTimeout).run(
                 explanation: { $0 }, { try await client.document(target, as: JoinDocument.self) })

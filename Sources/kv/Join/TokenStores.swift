@@ -19,7 +19,7 @@ protocol TokenStore {
 }
 
 struct TokenOptions: ParsableArguments {
-    @OptionGroup var place: Security.Place
+    @OptionGroup var place: Security.DirectoryOptions
     @OptionGroup var target: TargetOptions
 
     func store() throws -> any TokenStore {
@@ -52,12 +52,12 @@ struct ClusterTokens: TokenStore {
     func revoke(_ name: String, id: String?) async throws { try await change(.delete, name, [("id", id)]) }
 
     func backup() async throws -> TokenLedger {
-        try await awaitCollection()
+        try await waitUntilTokensAreCollected()
         return try await client.document("/tokens/backup", as: TokenLedger.self)
     }
 
     func restore(_ backup: TokenLedger) async throws -> Int {
-        try await awaitCollection()
+        try await waitUntilTokensAreCollected()
         let response = try await client.request(
             .post, "/tokens/restore", headers: [("content-type", "application/json")],
             body: Array(JSONEncoder().encode(backup)))
@@ -67,7 +67,7 @@ struct ClusterTokens: TokenStore {
     }
 
     private func change(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws {
-        try await awaitCollection()
+        try await waitUntilTokensAreCollected()
         let response = try await client.request(method, target.query("/tokens", [("name", name)] + parameters))
         let document = try client.decode(TokensDocument.self, from: response)
         if let token = document.token { Output.line(token) }
@@ -75,7 +75,7 @@ struct ClusterTokens: TokenStore {
     }
 
     /// Waits until the controller can list the tokens. A new cluster needs a few heartbeats to collect them.
-    private func awaitCollection() async throws {
+    private func waitUntilTokensAreCollected() async throws {
         _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
     }
 
@@ -129,7 +129,7 @@ private struct LocalTokens: TokenStore {
     private func received(with file: TokenFile) -> TokenLedger? {
         var ledger: TokenLedger?
         for var replica in replicas(warns: true) {
-            replica.absorb(file)
+            replica.importFile(file)
             ledger = replica.ledger.merging(ledger)
         }
         return ledger

@@ -64,15 +64,15 @@ final class GuardedCommand: Sendable {
             kv_watchdog_start(
                 watchdog, Self.deadline(of: lease), lease.fencing?.token ?? "", lease.fencing?.owner ?? "")
         }
-        let keeper = Task(executorPreference: executor) { [watchdog] in
+        let renewalTask = Task(executorPreference: executor) { [watchdog] in
             let loss = await lease.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lease)) }
             if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lease))) }
             return loss
         }
         var iterator = results.makeAsyncIterator()
         let result = await iterator.next()
-        keeper.cancel()
-        let loss = await keeper.value
+        renewalTask.cancel()
+        let loss = await renewalTask.value
         guard let result else { throw CommandFailure(.error, "killed the command because its watchdog process died") }
         if result.overdue { throw loss ?? lease.overdueError }
         return result

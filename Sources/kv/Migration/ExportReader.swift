@@ -3,13 +3,13 @@ import KVSystem
 
 /// Reads a sequence of exports: Consul's array, etcd's response with its `kvs` array, or the objects of `kv export`.
 struct ExportReader: ImportSource {
-    private enum Place { case topLevel, array, etcdResponse, etcdEntries }
+    private enum ParserState { case topLevel, array, etcdResponse, etcdEntries }
 
     private static let etcdFields: Set<String> = ["header", "kvs", "more", "count"]
 
     private var json: JSONStream
     private let leaseMilliseconds: UInt64?
-    private var place = Place.topLevel
+    private var parserState = ParserState.topLevel
     private var needsComma = false
     private var count = 0
     /// Whether nothing but whitespace has been read.
@@ -23,7 +23,7 @@ struct ExportReader: ImportSource {
 
     mutating func next() throws -> ImportItem? {
         while true {
-            switch place {
+            switch parserState {
             case .topLevel:
                 guard let first = try json.peek() else { return nil }
                 isBlank = false
@@ -48,15 +48,15 @@ struct ExportReader: ImportSource {
             """)
     }
 
-    private mutating func open(_ bracket: Unicode.Scalar, _ inner: Place) throws {
+    private mutating func open(_ bracket: Unicode.Scalar, _ inner: ParserState) throws {
         try json.expect(bracket)
-        (place, needsComma) = (inner, false)
+        (parserState, needsComma) = (inner, false)
     }
 
-    private mutating func hasElement(before bracket: Unicode.Scalar, in outer: Place) throws -> Bool {
+    private mutating func hasElement(before bracket: Unicode.Scalar, in outer: ParserState) throws -> Bool {
         defer { needsComma = true }
         if try json.accept(bracket) {
-            place = outer
+            parserState = outer
             return false
         }
         if needsComma { try json.expect(",") }

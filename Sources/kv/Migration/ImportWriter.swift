@@ -35,7 +35,7 @@ struct ImportWriter: Sendable {
     /// slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
     /// A hundred years in milliseconds, the longest TTL that servers accept.
-    static let longestTTL: UInt64 = 3_153_600_000_000
+    static let maximumTTLMilliseconds: UInt64 = 3_153_600_000_000
 
     let store: StoreClient
     let overwrites: Bool
@@ -50,7 +50,7 @@ struct ImportWriter: Sendable {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
 
-    private var rewrites: Bool { overwrites && purpose == .restoring }
+    private var rewritesEqualValues: Bool { overwrites && purpose == .restoring }
 
     func write(_ entries: [ImportEntry]) async throws -> ImportOutcome {
         var outcome = ImportOutcome()
@@ -70,7 +70,7 @@ struct ImportWriter: Sendable {
         var writes = all
         // A restore that overwrites must read first. Otherwise it could not distinguish an old value from a value that
         // another client wrote after its own attempt.
-        var needsRead = isDryRun || rewrites
+        var needsRead = isDryRun || rewritesEqualValues
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
             guard let key = writes.first?.entry.key else { return }
@@ -81,10 +81,10 @@ struct ImportWriter: Sendable {
             switch result {
             case .done: return outcome.written += writes.count
             case .conflict: conflicts += 1
-            case .rejected(let reason): return try await isolate(writes, reason, &outcome)
+            case .rejected(let reason): return try await writeSeparately(writes, reason, &outcome)
             }
         }
-        try await isolate(writes, "another client keeps changing it", &outcome)
+        try await writeSeparately(writes, "another client keeps changing it", &outcome)
     }
 
     /// Moves the entries that need no write from `writes` to `outcome`, and sends the rest.
@@ -102,7 +102,9 @@ struct ImportWriter: Sendable {
             if error.kind == .invalid { return .rejected(error.message) }
             if error.mayHaveHappened { for index in writes.indices { writes[index].isInDoubt = true } }
             let isUnreadable = error.kind == .unavailable && error.code == "storage_failed"
-            guard isUnreadable, rewrites, writes.count == 1, !writes[0].isInDoubt else { throw CommandFailure(error) }
+            guard isUnreadable, rewritesEqualValues, writes.count == 1, !writes[0].isInDoubt else {
+                throw CommandFailure(error)
+            }
             try await replaceUnreadable(writes[0].entry)
             return .done
         }
@@ -123,7 +125,7 @@ struct ImportWriter: Sendable {
     }
 
     /// Writes the entries separately, so that one failing entry does not affect the rest.
-    private func isolate(_ writes: [Write], _ reason: String, _ outcome: inout ImportOutcome) async throws {
+    private func writeSeparately(_ writes: [Write], _ reason: String, _ outcome: inout ImportOutcome) async throws {
         guard writes.count > 1 else {
             return outcome.failures += writes.map { "\(ImportReport.quoted($0.entry.key.bytes)): \(reason)" }
         }
@@ -134,7 +136,7 @@ struct ImportWriter: Sendable {
     private func compare(_ writes: [Write], _ outcome: inout ImportOutcome) async throws(StoreError) -> [Write] {
         var needed: [Write] = []
         for (var write, stored) in zip(writes, try await read(writes)) {
-            if rewrites, write.isInDoubt, write.isOutdated(by: stored) {
+            if rewritesEqualValues, write.isInDoubt, write.isOutdated(by: stored) {
                 // The change is either this writer's own, or another client's. Another client's change may have come
                 // after this writer's write, so it must be kept.
                 if stored?.value == write.entry.value {
@@ -142,7 +144,7 @@ struct ImportWriter: Sendable {
                 } else {
                     outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
                 }
-            } else if !rewrites, let stored, matches(stored, write.entry) {
+            } else if !rewritesEqualValues, let stored, matches(stored, write.entry) {
                 outcome.present += 1
             } else if stored == nil || overwrites {
                 write.replacing = stored
@@ -188,7 +190,7 @@ struct ImportWriter: Sendable {
     private func put(_ entry: ImportEntry, _ condition: StoreClient.Condition) async throws(StoreError) {
         if isExpiryExact { return try await store.put(entry.key, entry.value, expiresAt: entry.expiresAt, condition) }
         var ttl: Duration? = Self.ttl(of: entry)
-        if purpose == .restoring { ttl = ttl.map { min($0, .milliseconds(Self.longestTTL)) } }
+        if purpose == .restoring { ttl = ttl.map { min($0, .milliseconds(Self.maximumTTLMilliseconds)) } }
         try await store.put(entry.key.description, entry.value, ttl: ttl, condition)
     }
 

@@ -10,7 +10,7 @@ enum WritePurpose {
     static let spaceTimeout = Duration.seconds(12)
 
     /// Turns a rejection for lack of space into a permanent failure of the restore.
-    static func lackOfSpace(_ rejection: CommandFailure, _ effect: String) -> CommandFailure {
+    static func diskFullFailure(_ rejection: CommandFailure, _ effect: String) -> CommandFailure {
         var failure: CommandFailure = rejection
         failure.isTransient = false
         failure.message =
@@ -49,7 +49,7 @@ enum WritePurpose {
                 let since: ContinuousClock.Instant = fullSince ?? began
                 fullSince = since
                 guard retry.now() - since >= Self.spaceTimeout else { throw failure }
-                throw Self.lackOfSpace(failure, "\(name) could not be written")
+                throw Self.diskFullFailure(failure, "\(name) could not be written")
             }
         }
     }

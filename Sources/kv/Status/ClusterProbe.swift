@@ -65,8 +65,8 @@ struct ClusterProbe: Sendable {
             guard response.body == value else { throw CommandFailure(.error, "the value differs from the written one") }
             row.read = ProbeReport.Step(since: start)
         } catch {
-            let isRightlyAbsent: Bool = error.code == .notFound && row.write.error != nil
-            if isRightlyAbsent { row.read = ProbeReport.Step(since: start) } else { row.read.error = error.message }
+            let isExpectedAbsent: Bool = error.code == .notFound && row.write.error != nil
+            if isExpectedAbsent { row.read = ProbeReport.Step(since: start) } else { row.read.error = error.message }
         }
         guard row.write.error == nil else { return row }
         do throws(CommandFailure) { _ = try await endpoint.request(.delete, path) } catch {
@@ -78,12 +78,16 @@ struct ClusterProbe: Sendable {
 
     /// A new key, if possible in a partition that the node leads, so that each node is also tested as a leader.
     private func key(for node: String) -> String {
-        let led: Set<Int> = Set(map.partitions.filter { $0.leader ?? $0.members.first == node }.map(\.partition))
+        let leaderPartitions: Set<Int> = Set(
+            map.partitions.filter { $0.leader ?? $0.members.first == node }.map(\.partition))
         let count: Int = map.partitions.count
-        func draw() -> Key { Key(unchecked: Key.probePrefix + String(UInt64.random(in: 0 ... .max), radix: 16).utf8) }
-        guard !led.isEmpty, count <= Slot.count else { return draw().description }
-        let candidates = (0..<20 * count).lazy.map { _ in draw() }
-        return (candidates.first { led.contains(Int($0.partition(of: count).rawValue)) } ?? draw()).description
+        func randomKey() -> Key {
+            Key(unchecked: Key.probePrefix + String(UInt64.random(in: 0 ... .max), radix: 16).utf8)
+        }
+        guard !leaderPartitions.isEmpty, count <= Slot.count else { return randomKey().description }
+        let candidates = (0..<20 * count).lazy.map { _ in randomKey() }
+        return (candidates.first { leaderPartitions.contains(Int($0.partition(of: count).rawValue)) } ?? randomKey())
+            .description
     }
 
     /// Generates random bytes, which cannot be compressed in transit.

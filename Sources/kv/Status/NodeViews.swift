@@ -17,7 +17,7 @@ enum NodeViews {
             return await group.reduce(into: []) { if let view = $1 { $0.append(view) } }
         }
         // A guessed port may belong to another cluster.
-        let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.standardURL }.map {
+        let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.defaultURL }.map {
             let summary: String =
                 "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"
             return Terminal.printable(Output.clauses([summary] + $0.reasons))

@@ -24,10 +24,10 @@ extension TargetOptions {
 
     /// Adds `--url` to each `kv recover` command that a server's error quotes in backticks.
     func addingURL(_ failure: CommandFailure) -> CommandFailure {
-        var aimed: CommandFailure = failure
-        aimed.message = failure.message.split(separator: "`", omittingEmptySubsequences: false).enumerated()
+        var updated: CommandFailure = failure
+        updated.message = failure.message.split(separator: "`", omittingEmptySubsequences: false).enumerated()
             .map { $0 % 2 == 1 && $1.hasPrefix("kv recover") ? addingURL(String($1)) : String($1) }.joined(
                 separator: "`")
-        return aimed
+        return updated
     }
 }

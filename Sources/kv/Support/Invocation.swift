@@ -6,7 +6,7 @@ import KVConfiguration
 enum Invocation {
     private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
     /// Suggestions for the command names that users of other stores try first.
-    private static let otherNames: [String: String] = [
+    private static let commandSuggestions: [String: String] = [
         "backup": "snapshot save", "restore": "snapshot restore", "join": "node --join",
     ]
 
@@ -80,7 +80,7 @@ enum Invocation {
     {
         let parent = (["kv"] + path).joined(separator: " ")
         let nearest =
-            (path.isEmpty ? otherNames[word] : nil)
+            (path.isEmpty ? commandSuggestions[word] : nil)
             ?? nearestName(to: word, among: command.children.flatMap { $0.spellings })
         let help: String = path.isEmpty ? "kv help all" : "\(parent) --help"
         return ValidationError(

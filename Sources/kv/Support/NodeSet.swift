@@ -60,9 +60,9 @@ struct NodeSet {
     /// first, because the controller would reject only the last removal.
     private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
         let names: String = surplus.map(\.name).joined(separator: ", ")
-        let unfit: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
-        let problems: String = unfit.map { "; \($0.name) is \($0.state.rawValue)" }.joined()
-        guard remaining.count - unfit.count >= factor else {
+        let unhealthy: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
+        let problems: String = unhealthy.map { "; \($0.name) is \($0.state.rawValue)" }.joined()
+        guard remaining.count - unhealthy.count >= factor else {
             throw waiting(
                 "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
         }
@@ -95,12 +95,14 @@ struct NodeSet {
     /// first step of a rolling restart, which Kubernetes takes even if other pods are down.
     private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
-        let weakened: Int = try await client.document("/partitions", as: PartitionsDocument.self).partitions.count {
-            [.underReplicated, .leaderless].contains($0.state) && ($0.members + ($0.previous ?? [])).contains(node.name)
-        }
-        guard weakened > 0 else { return }
+        let degradedPartitionCount: Int = try await client.document("/partitions", as: PartitionsDocument.self)
+            .partitions.count {
+                [.underReplicated, .leaderless].contains($0.state)
+                    && ($0.members + ($0.previous ?? [])).contains(node.name)
+            }
+        guard degradedPartitionCount > 0 else { return }
         throw waiting(
-            "\(node.name) cannot be restarted, because \(weakened) of its partitions lack a replica or a leader; see `kv status`"
+            "\(node.name) cannot be restarted, because \(degradedPartitionCount) of its partitions lack a replica or a leader; see `kv status`"
         )
     }
 

@@ -14,13 +14,13 @@ enum Overview {
     /// The help that these arguments request; `nil` if the parser should handle them.
     static func text(for arguments: [String]) -> String? {
         switch arguments {
-        case ["--help"], ["-h"], ["help"]: everyday
+        case ["--help"], ["-h"], ["help"]: shortHelp
         case ["help", "all"]: KV.helpMessage()
         default: nil
         }
     }
 
-    private static var everyday: String {
+    private static var shortHelp: String {
         let width: Int = groups.flatMap(\.commands).map { $0.spelling.count }.max() ?? 0
         let lists: [String] = groups.map { title, commands in
             "\(title):\n" + Reference.text(commands.map { ($0.spelling, $0.configuration.abstract) }, width: width)

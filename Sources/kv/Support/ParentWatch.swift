@@ -17,7 +17,7 @@ enum ParentWatch {
     }
 
     /// Starts the watch if the first argument is `flag`, and returns the arguments without it.
-    static func startIfAsked(_ arguments: [String]) throws(StorageError) -> [String] {
+    static func startIfRequested(_ arguments: [String]) throws(StorageError) -> [String] {
         guard arguments.first == flag else { return arguments }
         try start()
         return Array(arguments.dropFirst())

@@ -19,9 +19,9 @@ enum Reference {
     ]
 
     /// Formats the entries as two aligned columns.
-    /// - Parameter least: the minimum width of the terms, to align several tables.
-    static func text(_ entries: Entries, width least: Int = 0) -> String {
-        let width = entries.map(\.term.count).reduce(least, max) + 2
+    /// - Parameter minimumWidth: the minimum width of the terms, to align several tables.
+    static func text(_ entries: Entries, width minimumWidth: Int = 0) -> String {
+        let width = entries.map(\.term.count).reduce(minimumWidth, max) + 2
         return entries.map { "  \($0.term)\(String(repeating: " ", count: width - $0.term.count))\($0.meaning)" }
             .joined(separator: "\n")
     }

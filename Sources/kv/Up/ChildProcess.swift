@@ -28,7 +28,7 @@ final class ChildProcess: Sendable {
         /// The PID; `nil` once the process has been reaped, because the PID may then be reused.
         var process: pid_t?
         var input: Int32
-        var ending: Termination?
+        var termination: Termination?
         var waiting: [CheckedContinuation<Termination, Never>] = []
     }
 
@@ -60,7 +60,7 @@ final class ChildProcess: Sendable {
             }
         } catch {
             // Without a thread, the child's output would not be read and its exit would not be noticed.
-            destroy()
+            forceKill()
             close(output)
             reap()
             throw CommandFailure(.error, error.message)
@@ -68,20 +68,20 @@ final class ChildProcess: Sendable {
     }
 
     /// How the process exited. Waits until it has exited.
-    var ending: Termination {
+    var termination: Termination {
         get async {
             await withCheckedContinuation { continuation in
-                let ending = state.locked { state in
-                    if state.ending == nil { state.waiting.append(continuation) }
-                    return state.ending
+                let termination = state.locked { state in
+                    if state.termination == nil { state.waiting.append(continuation) }
+                    return state.termination
                 }
-                if let ending { continuation.resume(returning: ending) }
+                if let termination { continuation.resume(returning: termination) }
             }
         }
     }
 
     /// How the process exited; `nil` until it has exited and all its output was delivered.
-    var knownTermination: Termination? { state.locked { $0.ending } }
+    var knownTermination: Termination? { state.locked { $0.termination } }
 
     /// Requests a clean shutdown. Safe to call repeatedly, or after the process has exited.
     func stop() {
@@ -97,7 +97,7 @@ final class ChildProcess: Sendable {
     func terminate() { send(SIGTERM) }
 
     /// Sends SIGKILL.
-    func destroy() { send(SIGKILL) }
+    func forceKill() { send(SIGKILL) }
 
     private func send(_ signal: Int32) {
         state.locked { state in
@@ -108,19 +108,19 @@ final class ChildProcess: Sendable {
     private func reap() {
         var information = siginfo_t()
         while waitid(P_PID, id_t(processID), &information, WEXITED | WNOWAIT) != 0, errno == EINTR {}
-        let (ending, waiting) = state.locked { state in
+        let (termination, waiting) = state.locked { state in
             var status: Int32 = 0
             _ = waitpid(processID, &status, 0)
             let signal = status & 0x7F
-            let ending = signal == 0 ? Termination.status(status >> 8 & 0xFF) : .signal(signal)
+            let termination = signal == 0 ? Termination.status(status >> 8 & 0xFF) : .signal(signal)
             state.process = nil
             if state.input >= 0 { close(state.input) }
             state.input = -1
-            state.ending = ending
+            state.termination = termination
             defer { state.waiting = [] }
-            return (ending, state.waiting)
+            return (termination, state.waiting)
         }
-        for continuation in waiting { continuation.resume(returning: ending) }
+        for continuation in waiting { continuation.resume(returning: termination) }
     }
 }
 

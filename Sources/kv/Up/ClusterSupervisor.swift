@@ -15,7 +15,7 @@ final class ClusterSupervisor: Service {
     private let restarts: Bool
     private let watcher: ClusterWatcher
     private let processes = ProcessTable()
-    private let longestName: Int
+    private let longestNameLength: Int
 
     /// - Parameters:
     ///   - configurationPath: passed to every process; `nil` for the built-in configuration.
@@ -29,19 +29,19 @@ final class ClusterSupervisor: Service {
         controller = cluster.controller.map {
             Member(
                 name: "controller", arguments: ["controller"] + common,
-                logPath: ClusterSupervisor.beside($0.backend.path, ".log"))
+                logPath: ClusterSupervisor.siblingPath($0.backend.path, ".log"))
         }
         nodes = cluster.nodes.map {
             Member(
                 name: $0.name, arguments: ["node", "--name", $0.name] + common,
-                logPath: ClusterSupervisor.beside($0.backend.path, ".log"))
+                logPath: ClusterSupervisor.siblingPath($0.backend.path, ".log"))
         }
-        longestName = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
+        longestNameLength = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
         watcher = try ClusterWatcher(cluster: cluster, processes: processes)
     }
 
     /// The path of a file next to a data directory.
-    static func beside(_ directory: String, _ suffix: String) -> String {
+    static func siblingPath(_ directory: String, _ suffix: String) -> String {
         var path = directory[...]
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         return path + suffix
@@ -79,19 +79,19 @@ final class ClusterSupervisor: Service {
     /// Keeps one process running until cancelled.
     /// - Parameter mayStop: returns when the process may be stopped.
     private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
-        let keeper = ProcessSupervisor(
+        let processSupervisor = ProcessSupervisor(
             member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },
             show: { [self] in show(member.name, $0) },
             note: { [self] id in
                 processes.note(id, for: member.name)
                 if let id, watcher.wasHealthy { show(member.name, "restarted as process \(id)") }
             })
-        try await keeper.run(mayStop: mayStop)
+        try await processSupervisor.run(mayStop: mayStop)
     }
 
     /// Prints a line about a process, or from it, to the terminal.
     private func show(_ name: String, _ line: String) {
-        let padding = String(repeating: " ", count: longestName - name.count)
+        let padding = String(repeating: " ", count: longestNameLength - name.count)
         Output.note("\(name)\(padding) | \(Terminal.printable(line))")
     }
 }

@@ -10,7 +10,7 @@ final class ClusterWatcher: Sendable {
     private static let startInterval = Duration.milliseconds(100)
     /// How long after the start an unhealthy status is not reported, because nodes that have not registered yet are
     /// normal at first.
-    private static let quietStart = Duration.seconds(5)
+    private static let startupGracePeriod = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
     private let processes: ProcessTable
@@ -45,7 +45,7 @@ final class ClusterWatcher: Sendable {
     func watch() async {
         var lastEvent: UInt64?
         var verdict: HealthDocument.Verdict?
-        let quietUntil = ContinuousClock.now + ClusterWatcher.quietStart
+        let quietUntil = ContinuousClock.now + ClusterWatcher.startupGracePeriod
         Output.note("waiting for the nodes to start")
         while !Task.isCancelled {
             if let events = await fetch(eventsPath(after: lastEvent), as: EventsDocument.self)?.events {
@@ -69,11 +69,11 @@ final class ClusterWatcher: Sendable {
 
     private func report(_ health: HealthDocument) {
         guard health.verdict == "ok" else {
-            let news: [String] = health.reasons.indices.filter {
+            let unreportedReasons: [String] = health.reasons.indices.filter {
                 !hasExited(health.reasonNodes?.dropFirst($0).first ?? nil)
             }
             .map { health.reasons[$0] }
-            let reasons = news.isEmpty ? "" : ": " + Output.clauses(news)
+            let reasons = unreportedReasons.isEmpty ? "" : ": " + Output.clauses(unreportedReasons)
             return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")

@@ -46,13 +46,13 @@ struct ProcessSupervisor: Sendable {
                     show(String(line))
                 }
                 note(child.processID)
-                let ending = await wait(for: child, mayStop)
+                let termination = await wait(for: child, mayStop)
                 note(nil)
-                if Task.isCancelled { return showStop(ending) }
+                if Task.isCancelled { return showStop(termination) }
                 guard wasHealthy() else {
-                    throw CommandFailure(.error, "\(member.name) could not start: it \(ending)")
+                    throw CommandFailure(.error, "\(member.name) could not start: it \(termination)")
                 }
-                failureReason = "\(ending)"
+                failureReason = "\(termination)"
             } catch {
                 // Once the cluster has been healthy, an error in one process does not stop the rest. The error may be
                 // temporary: resources may become available, or the binary may be in the middle of being replaced.
@@ -66,28 +66,28 @@ struct ProcessSupervisor: Sendable {
         }
     }
 
-    private func showStop(_ ending: ChildProcess.Termination) {
+    private func showStop(_ termination: ChildProcess.Termination) {
         // A process that is still starting has nothing to shut down, so the signal simply terminates it.
-        guard ending != .status(0), ending != .signal(SIGTERM) else { return }
-        show("did not stop cleanly: it \(ending)")
+        guard termination != .status(0), termination != .signal(SIGTERM) else { return }
+        show("did not stop cleanly: it \(termination)")
     }
 
     private func wait(
         for child: ChildProcess, _ mayStop: @escaping @Sendable () async -> Void
     ) async -> ChildProcess.Termination {
         let killing = Mutex<Task<Void, Never>?>(nil)
-        let ending = await withTaskCancellationHandler {
-            await child.ending
+        let termination = await withTaskCancellationHandler {
+            await child.termination
         } onCancel: {
             let task = Task {
                 await mayStop()
                 child.stop()
                 do { try await Task.sleep(for: ProcessSupervisor.stopTimeout) } catch { return }
-                child.destroy()
+                child.forceKill()
             }
             killing.locked { $0 = task }
         }
         killing.locked { $0?.cancel() }
-        return ending
+        return termination
     }
 }

@@ -102,8 +102,8 @@ struct NodeCase {
         var reason = NodeCase.message(of: error)
         do {
             // A request can fail before the exit that caused it is noticed.
-            if let ending = try await node.discard(), !reason.hasSuffix(ending.description) {
-                reason += "; the node \(ending)"
+            if let termination = try await node.discard(), !reason.hasSuffix(termination.description) {
+                reason += "; the node \(termination)"
             }
         } catch {
             reason += "; waiting for the killed node: \(NodeCase.message(of: error))"

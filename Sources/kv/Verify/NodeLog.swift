@@ -6,7 +6,7 @@ import Synchronization
 /// The output of the node that `kv backend verify` runs, across its restarts. Thread-safe.
 final class NodeLog: Sendable {
     private static let keptLines = 10
-    private static let longestLine = 600
+    private static let maximumLineLength = 600
 
     private let state = Mutex<(lines: [String], corruption: String?)>(([], nil))
 
@@ -17,7 +17,7 @@ final class NodeLog: Sendable {
 
     func append(_ line: Substring) {
         guard !line.isEmpty else { return }
-        let shown = Terminal.printable(String(line.prefix(NodeLog.longestLine)))
+        let shown = Terminal.printable(String(line.prefix(NodeLog.maximumLineLength)))
         let isCorruption = NodeLog.reportsCorruption(line)
         state.locked { state in
             state.lines = Array(state.lines.suffix(NodeLog.keptLines - 1)) + [shown]

@@ -8,7 +8,7 @@ import KVServer
 /// A cluster of one node with an embedded controller, which runs as a child process on loopback.
 final class TrialNode {
     /// The time limit of each step. Only a node that hangs should reach it.
-    static let limit = Duration.seconds(120)
+    static let stepTimeout = Duration.seconds(120)
 
     let log = NodeLog()
     let probe: NodeProbe
@@ -25,7 +25,7 @@ final class TrialNode {
         let transport = Transport(Access(), traces: false)
         probe = NodeProbe(
             endpoint: Endpoint(
-                url: "http://\(client.address)", timeout: TrialNode.limit, transport: .success(transport))
+                url: "http://\(client.address)", timeout: TrialNode.stepTimeout, transport: .success(transport))
         )
         configurationPath = "\(directory)/node.json"
         // Frequent heartbeats shorten the start, and the limits let the node run on a small test disk.
@@ -56,8 +56,8 @@ final class TrialNode {
             group.addTask {
                 try await TrialNode.poll {
                     try TrialNode.checkLog(log)
-                    guard let ending = child?.knownTermination else { return false }
-                    throw CommandFailure(.error, "the node \(ending)")
+                    guard let termination = child?.knownTermination else { return false }
+                    throw CommandFailure(.error, "the node \(termination)")
                 }
             }
             defer { group.cancelAll() }
@@ -73,20 +73,22 @@ final class TrialNode {
     }
 
     func kill() async throws {
-        child?.destroy()
+        child?.forceKill()
         try await awaitExit(expecting: .signal(SIGKILL))
     }
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
     /// - Returns: how the node exited, unless this call caused the exit.
     func discard() async throws -> ChildProcess.Termination? {
-        child?.destroy()
-        let ending = try await awaitExit()
-        return ending == .signal(SIGKILL) ? nil : ending
+        child?.forceKill()
+        let termination = try await awaitExit()
+        return termination == .signal(SIGKILL) ? nil : termination
     }
 
     private func awaitExit(expecting expected: ChildProcess.Termination) async throws {
-        if let ending = try await awaitExit(), ending != expected { throw CommandFailure(.error, "the node \(ending)") }
+        if let termination = try await awaitExit(), termination != expected {
+            throw CommandFailure(.error, "the node \(termination)")
+        }
         try TrialNode.checkLog(log)
     }
 
@@ -103,10 +105,10 @@ final class TrialNode {
     }
 
     private static func poll(until isDone: @Sendable () throws -> Bool) async throws {
-        let deadline = ContinuousClock.now + limit
+        let deadline = ContinuousClock.now + stepTimeout
         while try !isDone() {
             guard ContinuousClock.now < deadline else {
-                throw CommandFailure(.error, "timed out after \(limit.components.seconds) s")
+                throw CommandFailure(.error, "timed out after \(stepTimeout.components.seconds) s")
             }
             try await Task.sleep(for: NodeProbe.interval)
         }

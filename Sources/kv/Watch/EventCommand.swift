@@ -25,8 +25,9 @@ struct EventCommand: Sendable {
                 continuation.resume(throwing: error)
             }
         }
-        let ending: ChildProcess.Termination = status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
-        if ending != .status(0) { Terminal.printError("the --exec command \(ending); still watching") }
+        let termination: ChildProcess.Termination =
+            status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
+        if termination != .status(0) { Terminal.printError("the --exec command \(termination); still watching") }
     }
 
     /// Runs the command, and returns its wait status.
@@ -35,7 +36,7 @@ struct EventCommand: Sendable {
         guard pipe(&ends) == 0 else { throw Self.failure(errno) }
         let started = Result { try spawn(variables, input: ends[0]) }
         close(ends[0])
-        Self.offer(input, to: ends[1])
+        Self.writeInput(input, to: ends[1])
         close(ends[1])
         let process = try started.get()
         var status: Int32 = 0
@@ -44,7 +45,7 @@ struct EventCommand: Sendable {
     }
 
     /// Writes the command's input. The command need not read it, so a broken pipe is not an error.
-    private static func offer(_ input: [UInt8], to descriptor: Int32) {
+    private static func writeInput(_ input: [UInt8], to descriptor: Int32) {
         var signals = brokenPipe
         pthread_sigmask(SIG_BLOCK, &signals, nil)
         var rest = input[...]
@@ -77,8 +78,8 @@ struct EventCommand: Sendable {
         sigemptyset(&signals)
         posix_spawnattr_setsigmask(&attributes, &signals)
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-        let words: [String] = ["sh", "-c", script]
-        let arguments = words.map { strdup($0) } + [nil]
+        let argv: [String] = ["sh", "-c", script]
+        let arguments = argv.map { strdup($0) } + [nil]
         let merged = ProcessInfo.processInfo.environment.merging(variables) { $1 }
         let environment = merged.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for pointer in arguments + environment { free(pointer) } }

@@ -51,7 +51,7 @@ struct InitialKeys {
             } catch let failure as CommandFailure where failure.isTransient {
                 if !hasWarned { Terminal.printError(failure.message + "; retrying") }
                 hasWarned = true
-                try await Task.sleep(for: Watch.pause)
+                try await Task.sleep(for: Watch.retryDelay)
             }
         }
     }

@@ -49,7 +49,7 @@ final class Clients: @unchecked Sendable {
                 partition, as: Call(id: lastID, operation: read, wall: time.wallMilliseconds, invoked: time.now),
                 at: leader, through: process)
         case (3, let leader?) where time.random.chance(0.05):
-            ask(.versionFloor(partition, time.now), at: leader, through: process) { _ in }
+            sendRequest(.versionFloor(partition, time.now), at: leader, through: process) { _ in }
         default: send(workload.operation(id: lastID + 1), to: process, timeout: time.duration(100, 1_000, 2_000))
         }
     }
@@ -163,14 +163,14 @@ final class Clients: @unchecked Sendable {
 
     // MARK: Listings and watches
 
-    private func ask(
+    private func sendRequest(
         _ request: PeerRequest, at leader: NodeID, through process: NodeProcess,
         completion: @escaping @Sendable (PeerReply) -> Void
     ) {
         let id = begin(at: process)
         let drive = hosts.first { $0.name == process.core.cluster.name(of: leader) }?.drive
         process.put(
-            .ask(leader, request, deadline: process.deadline(after: 1_000_000)) { [unowned self] reply in
+            .sendRequest(leader, request, deadline: process.deadline(after: 1_000_000)) { [unowned self] reply in
                 end(id)
                 // Listings are not verified: see docs/reference/storage.md.
                 if case .list = request, drive?.wasCorrupted == true { return }
@@ -184,12 +184,12 @@ final class Clients: @unchecked Sendable {
         let (invoked, wall) = (time.now, time.wallMilliseconds)
         let request = PeerRequest.list(
             scenario.partitionIDs, prefix: [], after: after, limit: time.random.pick([3, 100]), values: true)
-        ask(request, at: leader, through: process) { [unowned self] reply in
-            guard case .list(let entries, let reach, let unable) = reply else {
+        sendRequest(request, at: leader, through: process) { [unowned self] reply in
+            guard case .list(let entries, let reach, let unavailable) = reply else {
                 return time.fail(.outcomes, "a listing got the response \(reply)")
             }
             if !entries.isEmpty { time.count(.listings) }
-            for key in scenario.keys where !unable.contains(key.partition(of: scenario.partitions)) {
+            for key in scenario.keys where !unavailable.contains(key.partition(of: scenario.partitions)) {
                 guard after.map({ $0 < key }) ?? true, key <= reach ?? key else { continue }
                 lastID += 1
                 calls.append(Call(id: lastID, operation: .get(key), wall: wall, invoked: invoked))
@@ -206,7 +206,7 @@ final class Clients: @unchecked Sendable {
     ) {
         guard process.isAlive else { return }
         let request = BackupRequest(id: call.id, prefix: [], cursor: cursor)
-        ask(.backup(partition, request), at: leader, through: process) { [unowned self] reply in
+        sendRequest(.backup(partition, request), at: leader, through: process) { [unowned self] reply in
             guard case .backup(let step) = reply else { return time.fail(.outcomes, "a backup got \(reply)") }
             guard let next = step.next, time.now < call.invoked + 1_000_000 else { return }
             let records = records + step.records
@@ -228,7 +228,7 @@ final class Clients: @unchecked Sendable {
     private func watch(_ partition: PartitionID, at leader: NodeID, through process: NodeProcess) {
         let start = WatchedPartition(partition: partition, version: watchPositions[partition])
         let request = PeerRequest.watch([start], prefix: [], values: true, waitMilliseconds: 300)
-        ask(request, at: leader, through: process) { [unowned self] reply in
+        sendRequest(request, at: leader, through: process) { [unowned self] reply in
             guard case .changes(let changes, let reached, _, _) = reply else {
                 return time.fail(.outcomes, "a watch got the response \(reply)")
             }

@@ -49,8 +49,8 @@ final class ControllerHost {
 
     func attach(_ process: NodeProcess) {
         guard scenario.controlNames.contains(process.name) else { return }
-        let mayFound = !scenario.hasSeparateController && process.name == scenario.names[0]
-        embedded.append(EmbeddedHost(process, mayFound: mayFound, controller: self, time: time))
+        let mayCreateCluster = !scenario.hasSeparateController && process.name == scenario.names[0]
+        embedded.append(EmbeddedHost(process, mayCreateCluster: mayCreateCluster, controller: self, time: time))
     }
 
     func detach(_ process: NodeProcess) {

@@ -19,13 +19,13 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     private unowned let controller: ControllerHost
     private let time: Timeline
 
-    init(_ process: NodeProcess, mayFound: Bool, controller: ControllerHost, time: Timeline) {
+    init(_ process: NodeProcess, mayCreateCluster: Bool, controller: ControllerHost, time: Timeline) {
         self.process = process
         self.controller = controller
         self.time = time
         standby = Standby(host: process.name, settings: controller.settings, clock: controller.clock)
         core = EmbeddedCore(
-            name: process.name, settings: controller.settings, mayFound: mayFound, system: self,
+            name: process.name, settings: controller.settings, mayCreateCluster: mayCreateCluster, system: self,
             logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
             transfer: { node in process.put(.perform { $0?.system.transferLeadership(to: node) }) },
             makeRandom: { Randomness(time.random.next()) })
@@ -34,16 +34,18 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
 
     var status: SystemStatus { process.core.system.board.status }
 
-    var hearsCluster: Bool { core?.hearsCluster ?? false }
+    var hasDetectedCluster: Bool { core?.hasDetectedCluster ?? false }
 
     /// Simulated addresses never change.
-    func notePeer(_ heartbeat: Heartbeat) {}
+    func recordPeerAddress(_ heartbeat: Heartbeat) {}
 
-    func noteDrop(of node: NodeID, by witness: NodeID) { process.put(.perform { $0?.noteDrop(of: node, by: witness) }) }
+    func recordDrop(of node: NodeID, by witness: NodeID) {
+        process.put(.perform { $0?.recordDrop(of: node, by: witness) })
+    }
 
     /// As in `EmbeddedController.heartbeat`.
     func overhear(_ heartbeat: Heartbeat) {
-        if isBusy || core?.isLeading != true || status.term == nil { try! standby.hear(heartbeat, status) }
+        if isBusy || core?.isLeading != true || status.term == nil { try! standby.recordHeartbeat(heartbeat, status) }
     }
 
     func standbyState() -> StateDocument? { try! standby.core(for: status)?.snapshot() }

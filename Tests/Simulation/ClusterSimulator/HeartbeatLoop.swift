@@ -31,7 +31,9 @@ struct HeartbeatLoop: @unchecked Sendable {
 
     private func search(_ heartbeat: Heartbeat) {
         var heartbeat = heartbeat
-        if heartbeat.mapEpoch == 0, controller[process.name]?.hearsCluster == true { heartbeat.hearsCluster = true }
+        if heartbeat.mapEpoch == 0, controller[process.name]?.hasDetectedCluster == true {
+            heartbeat.hasDetectedCluster = true
+        }
         contactDroppedNodes(with: heartbeat)
         let holdingsRecipient = process.exchange.session.holdingsRecipient
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {

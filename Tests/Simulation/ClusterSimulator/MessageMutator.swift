@@ -11,7 +11,8 @@ import NIOCore
 /// Gives some of the messages in a run extreme numbers and lengths. Those that a real decoder would reject stay intact.
 final class MessageMutator {
     private static let numbers: [UInt64] = [
-        0, 33, 0xFF, 0xFFFF, 0xFFFF_FFFF, CounterRange.plausible, CounterRange.limit - 1, UInt64(Int.max), .max - 1,
+        0, 33, 0xFF, 0xFFFF, 0xFFFF_FFFF, CounterRange.plausibleLimit, CounterRange.limit - 1, UInt64(Int.max),
+        .max - 1,
         .max,
     ]
 

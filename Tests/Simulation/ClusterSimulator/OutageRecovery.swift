@@ -32,15 +32,15 @@ struct OutageRecovery {
         var request = RecoveryRequest()
         // If the recovery needed no confirmation, the nodes that are cut off would return the overwritten values.
         if cluster.recover(request) == nil {
-            for host in victims where plan.mustBeOff.contains(host.name) && kind == .cutOff {
+            for host in victims where plan.nodesToStop.contains(host.name) && kind == .cutOff {
                 host.crash(downFor: 600_000_000)
             }
-            request.stopped = plan.mustBeOff
+            request.stopped = plan.nodesToStop
             guard cluster.recover(request) != nil else {
                 return time.fail(.liveness, "the confirmed recovery was rejected")
             }
         }
-        for host in victims where plan.mustBeOff.contains(host.name) { host.drive.isAbandoned = true }
+        for host in victims where plan.nodesToStop.contains(host.name) { host.drive.isAbandoned = true }
         time.count(.replacements)
         for _ in 0..<10 where outage.attempt("probe", writing: true).contains(false) { time.run(for: 500_000) }
         if outage.attempt("kept", writing: false).contains(false) { time.fail(.liveness, "the recovery did not help") }

@@ -207,7 +207,7 @@ final class SimulatedCluster {
         let cores = hosts.compactMap(\.process?.core)
         return cores.count == hosts.count
             && cores.allSatisfy {
-                !$0.shutdown.hasBegun && $0.peers.connected.count == hosts.count - 1 && $0.peers.leavers.isEmpty
+                !$0.shutdown.hasBegun && $0.peers.connected.count == hosts.count - 1 && $0.peers.stoppingNodes.isEmpty
             }
             && scenario.partitionIDs.allSatisfy { partition in
                 cores.contains {

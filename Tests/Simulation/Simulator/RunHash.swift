@@ -52,9 +52,9 @@ struct RunHash {
 
     mutating func add(_ message: Message) {
         switch message {
-        case .preVote(let membership, let polite): add(1, membership.epoch, polite ? 1 : 0)
+        case .preVote(let membership, let isForced): add(1, membership.epoch, isForced ? 1 : 0)
         case .preVoteGranted: add(2)
-        case .prepare(let membership, let polite): add(3, membership.epoch, polite ? 1 : 0)
+        case .prepare(let membership, let isForced): add(3, membership.epoch, isForced ? 1 : 0)
         case .promised(let digest, let register):
             add(4, digest)
             if let register = register.value { add(register) }

@@ -5,9 +5,9 @@ import KVReplication
 enum TraceFormat {
     static func text(_ message: Message) -> String {
         switch message {
-        case .preVote(let membership, let polite): "preVote(epoch \(membership.epoch)\(polite ? ", polite" : ""))"
+        case .preVote(let membership, let isForced): "preVote(epoch \(membership.epoch)\(isForced ? ", polite" : ""))"
         case .preVoteGranted: "preVoteGranted"
-        case .prepare(let membership, let polite): "prepare(epoch \(membership.epoch)\(polite ? ", polite" : ""))"
+        case .prepare(let membership, let isForced): "prepare(epoch \(membership.epoch)\(isForced ? ", polite" : ""))"
         case .promised(_, let register): "promised\(register.value.map { ", register \(text($0))" } ?? "")"
         case .accept(let key, let record): "accept(\(key) = \(text(record)))"
         case .register(let register): "register(\(text(register)))"

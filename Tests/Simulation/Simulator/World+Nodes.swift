@@ -8,11 +8,11 @@ final class SimulatedProcess {
     /// than its steps.
     private(set) var leadingBallot: Ballot?
 
-    init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool, sendsMarkers: Bool) {
+    init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool, sendsApply: Bool) {
         self.machine = machine
         self.machine.verifiesReads = verifiesReads
         self.machine.transfersLogs = transfersLogs
-        self.machine.sendsMarkers = sendsMarkers
+        self.machine.sendsApply = sendsApply
     }
 
     func step(_ input: Input, in turn: inout Turn<SimulatedStore>) {
@@ -102,13 +102,13 @@ extension World {
                 seed: seed &* 1_000_003 &+ UInt64(id.rawValue) &* 8_191 &+ UInt64(node.boot), now: node.clock(now),
                 store: node.turn.store),
             verifiesReads: [.corruption, .controller].contains(options.weather) || seed % 4 != 0,
-            transfersLogs: seed % 2 != 0, sendsMarkers: seed % 3 != 0)
+            transfersLogs: seed % 2 != 0, sendsApply: seed % 3 != 0)
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
         if node.fullUntil > now { tellOfFullDisk(id) }
         // On every second boot, claims that no client is waiting. The leader then sends members their missing records
         // concurrently.
-        if node.boot % 2 == 0 { step(id, .repair(isAllowed: true, isCalm: true)) }
+        if node.boot % 2 == 0 { step(id, .repair(isAllowed: true, hasNoClientLoad: true)) }
     }
 
     func crash(_ id: NodeID) {

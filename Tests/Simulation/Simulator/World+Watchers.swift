@@ -9,7 +9,7 @@ struct Watcher {
     var position: Version?
     /// The version since which it has received every change: where it started, or where it last missed some.
     var since: Version?
-    var told: [Key: Record] = [:]
+    var reported: [Key: Record] = [:]
     /// All changes of each key that the watcher has received, in order.
     var story: [Key: [Record]] = [:]
 }
@@ -37,7 +37,7 @@ extension World {
         guard let process = node.process else { return false }
         let position = watchers[index].position
         switch process.changes(after: position, limit: limit, now: node.clock(now), store: node.turn.store) {
-        case .told(let changes, let upTo):
+        case .reported(let changes, let upTo):
             note(
                 "watcher \(index) hears \(changes.count) changes after \(Self.text(position)) up to \(upTo) from \(leader)"
             )
@@ -49,7 +49,7 @@ extension World {
             report.metrics.lostChanges += 1
             watchers[index].position = upTo
             watchers[index].since = upTo
-            watchers[index].told = [:]
+            watchers[index].reported = [:]
             watchers[index].story = [:]
             return true
         case .notYet, .notLeading:
@@ -67,7 +67,7 @@ extension World {
                 violation(.watching, "\(leader) told of \(change.key) @\(version) after \(last), up to \(upTo)")
             }
             last = version
-            watchers[index].told[change.key] = change.record
+            watchers[index].reported[change.key] = change.record
             watchers[index].story[change.key, default: []].append(change.record)
             let store = node(leader).turn.store
             if !change.record.isTombstone, store.record(of: change.key).value?.version == version {
@@ -112,14 +112,15 @@ extension World {
             compareStory(index, since: since)
             for key in profile.keys {
                 let held = store.record(of: key).value
-                let told = watchers[index].told[key]
+                let reported = watchers[index].reported[key]
                 let isMissed =
-                    held.map { $0.version > since && $0.version != told?.version } ?? (told?.isTombstone == false)
+                    held.map { $0.version > since && $0.version != reported?.version }
+                    ?? (reported?.isTombstone == false)
                 guard isMissed else { continue }
                 violation(
                     .watching,
                     "watcher \(index), which has heard everything since \(since), was last told of \(key) "
-                        + "@\(Self.text(told?.version)); it is @\(Self.text(held?.version)) now")
+                        + "@\(Self.text(reported?.version)); it is @\(Self.text(held?.version)) now")
             }
         }
     }

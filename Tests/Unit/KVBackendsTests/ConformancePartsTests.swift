@@ -8,14 +8,14 @@ import Testing
 
 /// Parts of the conformance suite that no backend is certain to reach.
 @Suite struct ConformancePartsTests {
-    private func point(_ number: Int, _ what: String) -> FaultPoint {
-        FaultPoint(number: number, phase: .begin(1), what: what)
+    private func point(_ number: Int, _ callDescription: String) -> FaultPoint {
+        FaultPoint(number: number, phase: .begin(1), callDescription: callDescription)
     }
 
     @Test("as many points as there may be are all chosen")
     func fewPoints() {
         let points = (0..<5).map { point($0, "fsync ./log") }
-        #expect(FaultPoint.some(of: points, atMost: 5, seed: 1).map(\.number) == [0, 1, 2, 3, 4])
+        #expect(FaultPoint.sample(of: points, atMost: 5, seed: 1).map(\.number) == [0, 1, 2, 3, 4])
     }
 
     @Test(
@@ -23,14 +23,14 @@ import Testing
         arguments: 1...20 as ClosedRange<UInt64>)
     func rarePoints(seed: UInt64) {
         var points = (0..<200).map { point($0, "pwrite ./values/\($0)") }
-        points[17].what = "fsync ./index"
-        points[123].what = "rename ./end.new"
-        points[150].what = "rename ./end.new"
-        let chosen = FaultPoint.some(of: points, atMost: 16, seed: seed).map(\.number)
+        points[17].callDescription = "fsync ./index"
+        points[123].callDescription = "rename ./end.new"
+        points[150].callDescription = "rename ./end.new"
+        let chosen = FaultPoint.sample(of: points, atMost: 16, seed: seed).map(\.number)
         #expect(chosen.count == 16 && Set(chosen).count == 16)
         #expect(chosen == chosen.sorted())
         #expect(chosen.contains(17) && chosen.contains(123) && chosen.contains(150))
-        #expect(chosen == FaultPoint.some(of: points, atMost: 16, seed: seed).map(\.number))
+        #expect(chosen == FaultPoint.sample(of: points, atMost: 16, seed: seed).map(\.number))
     }
 
     @Test("points are alike when call, directory and the end of the name are")
@@ -63,8 +63,8 @@ import Testing
         #expect(files(5, without: [5]) == ["keys/k": 3, "new/1": 4])
         #expect(!model.isDurable(5, at: 6))
         #expect(model.isDurable(5, at: 7))
-        #expect(model.nameCounts(at: 6) == 2...5)
-        #expect(model.nameCounts(at: 7) == 5...5)
+        #expect(model.entryChangeCounts(at: 6) == 2...5)
+        #expect(model.entryChangeCounts(at: 7) == 5...5)
     }
 
     @Test("RocksDB is not opened while what is in its directory can't be listed, which is synced first", .needsExamples)
@@ -80,9 +80,9 @@ import Testing
             let marks = try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", observer)
             return (observer.points, marks)
         }
-        let first = try play(nil).points.first { $0.phase == .opening && $0.what == "getdents rocksdb" }
+        let first = try play(nil).points.first { $0.phase == .opening && $0.callDescription == "getdents rocksdb" }
         let marks = try play(#require(first).number).marks
-        #expect(marks.prefix(2) == [.opening, .refused(-1, code: "io")])
+        #expect(marks.prefix(2) == [.opening, .rejected(-1, code: "io")])
     }
 
     #if SQLite

@@ -91,7 +91,7 @@ import Testing
                 state.promised = Ballot(counter: UInt64(index + 5), node: NodeID(2))
                 storage.save(PartitionID(UInt16(index)), state)
             }
-            storage.saveNode("note", Array("who I am".utf8))
+            storage.saveNodeMetadata("note", Array("who I am".utf8))
             storage.commit()
         }
     }

@@ -169,7 +169,7 @@ import Testing
         try backend.close()
         let temporary = "\(directory.path)/.backend-temporary/17"
         try Data([1]).write(to: URL(fileURLWithPath: temporary))
-        let mark = "\(directory.path)/.backend-metadata/\(FileDirectories.wipeMark(key.partition))"
+        let mark = "\(directory.path)/.backend-metadata/\(FileDirectories.wipeMarkerName(key.partition))"
         try Data().write(to: URL(fileURLWithPath: mark))
         let reopened = try open(directory)
         #expect(!FileManager.default.fileExists(atPath: temporary))
@@ -214,7 +214,7 @@ import Testing
     @Test("the key index behaves like a sorted dictionary")
     func index() throws {
         var index = KeyIndex()
-        var model: [Key: KeyIndex.Place] = [:]
+        var model: [Key: KeyIndex.Location] = [:]
         var state: UInt64 = 1
         func random(_ bound: UInt64) -> UInt64 {
             state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
@@ -225,8 +225,8 @@ import Testing
             if random(3) == 0 {
                 #expect(index.remove(key) == model.removeValue(forKey: key))
             } else {
-                let place: KeyIndex.Place = random(2) == 0 ? .value : .tombstone
-                #expect(index.set(key, place) == model.updateValue(place, forKey: key))
+                let location: KeyIndex.Location = random(2) == 0 ? .value : .tombstone
+                #expect(index.set(key, location) == model.updateValue(location, forKey: key))
             }
             #expect(index.count == model.count)
             guard step % 1000 == 0 else { continue }
@@ -235,7 +235,7 @@ import Testing
             #expect(
                 index.page(after: key, prefix: [107], limit: 10).keys
                     == Array(sorted.filter { $0 > key && $0.hasPrefix([107]) }.prefix(10)))
-            for known in sorted.prefix(50) { #expect(index.place(of: known) == model[known]) }
+            for known in sorted.prefix(50) { #expect(index.location(of: known) == model[known]) }
         }
     }
 }

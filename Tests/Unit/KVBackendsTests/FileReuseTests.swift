@@ -78,7 +78,7 @@ import Testing
         try backend.put(Key("a"), [1], 1)
         try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: "\(directory.path)/a")
         try backend.put(Key("a"), [2], 2)
-        try backend.put(Key("long"), [UInt8](repeating: 1, count: SpareFiles.longest + 1), 1)
+        try backend.put(Key("long"), [UInt8](repeating: 1, count: SpareFiles.maximumFileBytes + 1), 1)
         try backend.put(Key("long"), [2], 2)
         let hashed = try Key(String(repeating: "k", count: 300))
         try backend.put(hashed, [1], 1)
@@ -114,7 +114,7 @@ import Testing
     @Test func `who read while files began to be written over reads again`() throws {
         let key = try Key("a")
         var reads = 0
-        let value = try backend.reading { () throws(StorageError) -> [UInt8]? in
+        let value = try backend.retryingOnReuse { () throws(StorageError) -> [UInt8]? in
             reads += 1
             if reads == 1 {
                 // The record is replaced, and its old file is then overwritten.
@@ -129,16 +129,16 @@ import Testing
         #expect(reads == 2)
         // If no file was reused, an error is reported as usual.
         let corruption = StorageError(.damaged, "one that stays")
-        #expect(code { try backend.reading { () throws(StorageError) in throw corruption } } == .damaged)
+        #expect(code { try backend.retryingOnReuse { () throws(StorageError) in throw corruption } } == .damaged)
     }
 
     @Test func `who never reads undisturbed has the next batch wait`() throws {
         var reads = 0
         let key = try Key("a")
         try backend.put(key, [1], 1)
-        let value = try backend.reading { () throws(StorageError) -> [UInt8]? in
+        let value = try backend.retryingOnReuse { () throws(StorageError) -> [UInt8]? in
             reads += 1
-            backend.reuses.add(1, ordering: .relaxed)
+            backend.reuseCount.add(1, ordering: .relaxed)
             return try backend.value(key)
         }
         #expect(value == [1])
@@ -159,7 +159,7 @@ import Testing
             return nil
         }
         for problem in problems { #expect(try problem.get() == nil) }
-        #expect(backend.reuses.load(ordering: .relaxed) > 1_000)
+        #expect(backend.reuseCount.load(ordering: .relaxed) > 1_000)
     }
 
     private static func read(_ backend: FileBackend, _ keys: [Key], versionsOnly: Bool) -> String? {

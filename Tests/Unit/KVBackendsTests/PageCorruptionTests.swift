@@ -31,7 +31,7 @@ import Testing
 
         /// The keys whose record is missing or differs from the one written, without any error.
         mutating func silentlyWrong(in storage: NodeStorage) -> [Key] {
-            doubtful.formUnion(storage.changedPartitions)
+            doubtful.formUnion(storage.inconsistentPartitions)
             return keys.filter { key in
                 let partition = key.partition(of: partitions)
                 if doubtful.contains(partition) { return false }

@@ -108,13 +108,13 @@ import Testing
             }
         }
         try write(20)
-        #expect(!writer.isLogHeld)
+        #expect(!writer.isLogPinned)
         let shell = try connect(to: directory, "BEGIN; SELECT COUNT(*) FROM records")
         try write(20)
-        #expect(writer.isLogHeld)
+        #expect(writer.isLogPinned)
         try shell.execute("COMMIT")
         try write(20)
-        #expect(!writer.isLogHeld)
+        #expect(!writer.isLogPinned)
         connection.close()
     }
 

@@ -15,11 +15,15 @@ import Testing
     private static let partitions = 4
     private let keys = (0..<12).map { Key(unchecked: Array("\(["key", "~~", "é"][$0 % 3])\($0)".utf8)) }
 
-    private func open(_ store: any StorageBackend, limit: Int = 40, hasBegun: Bool = false) throws -> SplittingBackend {
+    private func open(_ store: any StorageBackend, limit: Int = 40, wasSplitBefore: Bool = false) throws
+        -> SplittingBackend
+    {
         var habits = LaxBackend.Quirks()
         habits.maximumValueLength = limit
         let lax = LaxBackend(store, partitions: Self.partitions, habits: habits)
-        return try SplittingBackend(lax, partitions: Self.partitions, hasBegun: hasBegun) { 0x0123_4567_89ab_cdef }
+        return try SplittingBackend(lax, partitions: Self.partitions, wasSplitBefore: wasSplitBefore) {
+            0x0123_4567_89ab_cdef
+        }
     }
 
     private func put(_ key: Key, _ length: Int?, _ sequence: UInt64) -> StorageOperation {
@@ -93,7 +97,7 @@ import Testing
         let stub = try #require(store.read(key.partition(of: Self.partitions), key)?.value)
         #expect(Array(stub[8..<16]) == [0xff, 0x6b, 0x76, 0x73, 0x74, 0x75, 0x62, 0xfe])
         try store.apply([.metadata(.node, "storage_parts", nil)])
-        #expect(code { _ = try open(store, hasBegun: true) } == .damaged)
+        #expect(code { _ = try open(store, wasSplitBefore: true) } == .damaged)
         let backend = try open(store)
         #expect(code { _ = try backend.read(key.partition(of: Self.partitions), key) } == .damaged)
         #expect(try content(backend).first == ScanPage.Entry(key: key, record: nil))
@@ -106,7 +110,7 @@ import Testing
         let lookalike = Record(key: key, version: .zero, value: try #require(other.read(partition, key)?.value))
         for store in [other, FakeBackend()] {
             try open(store).apply([.put(partition, key, lookalike)])
-            #expect(try open(store, hasBegun: true).read(partition, key) == lookalike)
+            #expect(try open(store, wasSplitBefore: true).read(partition, key) == lookalike)
             #expect(try content(open(store)) == [ScanPage.Entry(key: key, record: lookalike)])
         }
     }

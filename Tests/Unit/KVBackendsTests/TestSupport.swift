@@ -41,7 +41,7 @@ struct TestedBackend: Sendable, CustomTestStringConvertible {
     func open(
         _ directory: TestDirectory, partitions: Int = ConformanceSuite.partitions, options: [String: OptionValue] = [:]
     ) throws(StorageError) -> any StorageBackend {
-        ConformanceWorker.awaitStarts()
+        ConformanceWorker.waitForSpawningWorkers()
         return try factory.open(BackendContext(path: directory.path, partitions: partitions, options: options))
     }
 }

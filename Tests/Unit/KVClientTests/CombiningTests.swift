@@ -137,13 +137,13 @@ import Testing
 
     @Test func `calls go alone after the store has rejected their batch`() async throws {
         for (reply, expected) in [
-            (Reply.problem(403, "forbidden"), StreamedBatch.Verdict.useless),
+            (Reply.problem(403, "forbidden"), StreamedBatch.Verdict.notWorthwhile),
             (.problem(400, "unknown_parameter"), .unsupported),
         ] {
             let (texts, verdict) = try await send(puts, reply)
             #expect(texts == ["alone", "alone"] && verdict == expected)
         }
-        for (code, expected) in [("overloaded", StreamedBatch.Verdict.useless), ("electing", .worked)] {
+        for (code, expected) in [("overloaded", StreamedBatch.Verdict.notWorthwhile), ("electing", .worked)] {
             let (texts, verdict) = try await send(puts, .problem(503, code, "not_applied"))
             #expect(texts == ["not applied", "not applied"] && verdict == expected)
         }
@@ -165,7 +165,9 @@ import Testing
             let combiner = CallCombiner(Transport(Access()))
             let destination = CallCombiner.Destination(address: try ServerAddress(address), isWrite: true)
             while store.requests.isEmpty {
-                let delivery = try await combiner.submit(to: destination, headers: [], patience: .seconds(60)) {
+                let delivery = try await combiner.submit(
+                    to: destination, headers: [], supportCheckTimeout: .seconds(60)
+                ) {
                     () throws(StoreError) in
                     Issue.record("a call was queued")
                     return nil

@@ -20,7 +20,7 @@ import Testing
         selector = ServerSelector(Topology([controller], discoversNodes: true))
         expect(.wait, at: 0, probing: [controller])
         _ = takeMap()
-        selector.probed(controller, nil, start)
+        selector.recordProbe(controller, nil, start)
     }
 
     private mutating func takeMap(id: String? = "7", leaders: [String] = ["n0"]) -> Bool {
@@ -34,12 +34,13 @@ import Testing
     }
 
     private mutating func expect(
-        _ decision: ServerSelector.Decision, at milliseconds: Int, isCautious: Bool = true,
+        _ decision: ServerSelector.Decision, at milliseconds: Int, requiresRecentResponse: Bool = true,
         probing addresses: Set<ServerAddress> = [], sourceLocation: SourceLocation = #_sourceLocation
     ) {
         let now = start + .milliseconds(milliseconds)
         let step = selector.step(
-            .init(key: key, isCautious: isCautious, began: now, headStart: .milliseconds(100)), now)
+            .init(key: key, requiresRecentResponse: requiresRecentResponse, began: now, headStart: .milliseconds(100)),
+            now)
         probes = step.probes
         #expect(step.decision == decision, sourceLocation: sourceLocation)
         #expect(Set(step.probes.map(\.address)) == addresses, sourceLocation: sourceLocation)
@@ -50,40 +51,40 @@ import Testing
         #expect(probes.map(\.requiredID) == ["7"])
         expect(.wait, at: 99)
         expect(.use(controller), at: 100)
-        selector.probed(nodes[0], nil, start)
+        selector.recordProbe(nodes[0], nil, start)
         expect(.use(nodes[0]), at: 101)
     }
 
     @Test mutating func `after a pause a write needs a probe and a read does not`() {
-        selector.worked(nodes[0], start)
-        expect(.use(nodes[0]), at: 2_000, isCautious: false)
+        selector.recordSuccess(nodes[0], start)
+        expect(.use(nodes[0]), at: 2_000, requiresRecentResponse: false)
         expect(.wait, at: 2_000, probing: [nodes[0]])
         expect(.wait, at: 2_100, probing: [nodes[1], nodes[2], controller])
     }
 
     @Test mutating func `a failed leader is probed in the background with a growing backoff`() {
-        for _ in 0..<2 { selector.failed(nodes[0], refused, start) }
+        for _ in 0..<2 { selector.recordFailure(nodes[0], refused, start) }
         expect(.use(controller), at: 249)
         expect(.use(controller), at: 250, probing: [nodes[0]])
-        selector.probed(nodes[0], refused, start + .milliseconds(250))
+        selector.recordProbe(nodes[0], refused, start + .milliseconds(250))
         expect(.use(controller), at: 749)
         expect(.use(controller), at: 750, probing: [nodes[0]])
     }
 
     @Test mutating func `a degraded server is a last resort but another cluster is not`() {
-        selector.failed(controller, refused, start)
-        for node in nodes { selector.failed(node, StoreError(.unavailable, "", code: "wrong_cluster"), start) }
+        selector.recordFailure(controller, refused, start)
+        for node in nodes { selector.recordFailure(node, StoreError(.unavailable, "", code: "wrong_cluster"), start) }
         expect(.fail(refused), at: 0)
-        selector.failed(nodes[1], StoreError(.unavailable, "", code: "not_ready"), start)
+        selector.recordFailure(nodes[1], StoreError(.unavailable, "", code: "not_ready"), start)
         expect(.use(nodes[1]), at: 0)
     }
 
     @Test mutating func `responses update the leader and the map is refreshed in the background`() {
-        for node in nodes { selector.worked(node, start) }
-        selector.heard(key, ledBy: "new")
-        selector.heard(key, ledBy: "n2")
-        expect(.use(nodes[2]), at: 4_999, isCautious: false)
-        expect(.use(nodes[2]), at: 5_000, isCautious: false, probing: [controller])
+        for node in nodes { selector.recordSuccess(node, start) }
+        selector.recordLeader(key, ledBy: "new")
+        selector.recordLeader(key, ledBy: "n2")
+        expect(.use(nodes[2]), at: 4_999, requiresRecentResponse: false)
+        expect(.use(nodes[2]), at: 5_000, requiresRecentResponse: false, probing: [controller])
     }
 
     @Test mutating func `an invalid map is ignored and one without an ID adds no addresses`() {

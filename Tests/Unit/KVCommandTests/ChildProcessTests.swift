@@ -13,15 +13,15 @@ import Testing
         let lines = Lines()
         let child = try ChildProcess(
             executable: "/bin/sh", arguments: ["-c", "echo one; echo two >&2; printf three"], onLine: lines.add)
-        #expect(await child.ending == .status(0))
+        #expect(await child.termination == .status(0))
         #expect(lines.all.withLock { $0 } == ["one", "two", "three"])
     }
 
     @Test func `a status and a signal are told apart`() async throws {
         let status = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "exit 7"]) { _ in }
-        #expect(await status.ending == .status(7))
+        #expect(await status.termination == .status(7))
         let killed = try ChildProcess(executable: "/bin/sh", arguments: ["-c", "kill -9 $$"]) { _ in }
-        #expect(await killed.ending == .signal(9))
+        #expect(await killed.termination == .signal(9))
     }
 
     @Test func `a child that was told to stop sees the end of its input`() async throws {
@@ -31,9 +31,9 @@ import Testing
         // Before the trap is set, the signal would terminate the shell.
         while lines.all.withLock({ $0.isEmpty }) { await Task.yield() }
         child.stop()
-        #expect(await child.ending == .status(3))
+        #expect(await child.termination == .status(3))
         child.stop()
-        child.destroy()
+        child.forceKill()
     }
 
     @Test func `a child that does not stop can be destroyed`() async throws {
@@ -42,8 +42,8 @@ import Testing
         ) {
             _ in
         }
-        child.destroy()
-        #expect(await child.ending == .signal(9))
+        child.forceKill()
+        #expect(await child.termination == .signal(9))
     }
 
     @Test func `a program that is missing is said so`() {

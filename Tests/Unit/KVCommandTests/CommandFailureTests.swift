@@ -50,9 +50,9 @@ import Testing
         _ status: Int, _ code: CommandFailure.Code
     ) {
         let response = ServerResponse(status: status, body: Array("<html>".utf8), headers: ["server": "nginx"])
-        #expect(Endpoint.foreign(response, from: "http://h", isWrite: true).code == code)
-        #expect(Endpoint.foreign(response, from: "http://h", isWrite: false).code == .error)
-        #expect(Endpoint.foreign(response, from: "http://h", isWrite: false).message.contains("nginx"))
+        #expect(Endpoint.foreignResponseFailure(response, from: "http://h", isWrite: true).code == code)
+        #expect(Endpoint.foreignResponseFailure(response, from: "http://h", isWrite: false).code == .error)
+        #expect(Endpoint.foreignResponseFailure(response, from: "http://h", isWrite: false).message.contains("nginx"))
     }
 
     @Test(arguments: [

@@ -165,8 +165,8 @@ import Testing
         let cluster = try ClusterConfiguration.load(
             text: ClusterConfiguration.standardText, source: "test", overrides: Overrides(),
             knownBackends: BackendRegistry.standard)
-        #expect(cluster.controller?.publicURL == TargetOptions.standardURL)
-        #expect(cluster.nodes.map(\.publicURL) == TargetOptions.standardNodes)
+        #expect(cluster.controller?.publicURL == TargetOptions.defaultURL)
+        #expect(cluster.nodes.map(\.publicURL) == TargetOptions.defaultNodeURLs)
     }
 
     @Test func `the man page describes every command under its real name`() {

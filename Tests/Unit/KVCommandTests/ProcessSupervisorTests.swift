@@ -19,14 +19,14 @@ import Testing
         let program = "\(directory)/program"
         try link(program)
         let (enough, told) = AsyncStream<Void>.makeStream()
-        let keeper = ProcessSupervisor(
+        let processSupervisor = ProcessSupervisor(
             member: ProcessSupervisor.Member(name: "worker1", arguments: ["-c", script], logPath: "\(directory)/log"),
             executable: program, restarts: true, wasHealthy: { wasHealthy },
             show: { if isEnough(program, $0) { told.finish() } })
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {
                 defer { told.finish() }
-                try await keeper.run {}
+                try await processSupervisor.run {}
             }
             for await _ in enough {}
             group.cancelAll()

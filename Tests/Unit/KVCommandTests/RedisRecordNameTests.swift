@@ -11,7 +11,8 @@ import Testing
     ])
     func `generated names are hidden, and a cursor skips their section`(key: String) throws {
         #expect(InternalRecordFilter.hides(key, value: nil))
-        let next = try #require(KeyReader.key(of: InternalRecordFilter.skipping(KeyReader.cursor(after: key))))
+        let next = try #require(
+            KeyReader.key(of: InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key))))
         #expect(next == Array((key.prefix { $0 != "/" } + "/g").utf8))
     }
 
@@ -21,7 +22,8 @@ import Testing
     ])
     func `an application's keys are not hidden or skipped`(key: String) {
         #expect(!InternalRecordFilter.hides(key, value: Array("text".utf8)))
-        #expect(InternalRecordFilter.skipping(KeyReader.cursor(after: key)) == KeyReader.cursor(after: key))
+        #expect(
+            InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key)) == KeyReader.cursor(after: key))
     }
 
     @Test(arguments: [

@@ -13,10 +13,10 @@ import Testing
 
         var pauses: Int { state.withLock { $0.pauses } }
 
-        func repetition(_ limit: Duration) -> Retry {
+        func retrier(_ limit: Duration) -> Retry {
             Retry(for: limit) {
                 self.state.withLock { $0.now }
-            } pause: { duration in
+            } sleeper: { duration in
                 self.state.withLock {
                     $0.now += duration
                     $0.pauses += 1
@@ -31,7 +31,7 @@ import Testing
 
     @Test func `a page that lacks nothing is taken at once`() async throws {
         let clock = Clock()
-        let taken = try await SaveSnapshot.page(clock.repetition(.seconds(30))) { page() }
+        let taken = try await SaveSnapshot.page(clock.retrier(.seconds(30))) { page() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 0)
     }
@@ -39,7 +39,7 @@ import Testing
     @Test func `what a partition could not tell is asked for again`() async throws {
         let clock = Clock()
         var responses = [page(incomplete: [3]), page(incomplete: [3, 4]), page()]
-        let taken = try await SaveSnapshot.page(clock.repetition(.seconds(30))) { responses.removeFirst() }
+        let taken = try await SaveSnapshot.page(clock.retrier(.seconds(30))) { responses.removeFirst() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 2)
     }
@@ -48,7 +48,7 @@ import Testing
         let clock = Clock()
         var asked = 0
         let failure = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.page(clock.repetition(.seconds(30))) {
+            try await SaveSnapshot.page(clock.retrier(.seconds(30))) {
                 asked += 1
                 if asked < 5 { return page(incomplete: [1]) }
                 throw CommandFailure(.error, "no answer", isTransient: true)
@@ -59,7 +59,7 @@ import Testing
         #expect(failure?.message.hasPrefix("cannot save a complete snapshot: no answer") == true)
 
         let incomplete = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.page(Clock().repetition(.seconds(1))) { page(incomplete: [1, 2]) }
+            try await SaveSnapshot.page(Clock().retrier(.seconds(1))) { page(incomplete: [1, 2]) }
         }
         #expect(incomplete?.code == .noQuorum)
         #expect(incomplete?.message.contains("2 partitions could not be listed") == true)
@@ -69,10 +69,10 @@ import Testing
         let clock = Clock()
         let failure = CommandFailure(.error, "a bad cursor")
         await #expect(throws: failure) {
-            try await SaveSnapshot.page(clock.repetition(.seconds(30))) { throw failure }
+            try await SaveSnapshot.page(clock.retrier(.seconds(30))) { throw failure }
         }
         await #expect(throws: failure) {
-            try await WritePurpose.restoring.run(at: Key("k"), clock.repetition(.seconds(60))) { throw failure }
+            try await WritePurpose.restoring.run(at: Key("k"), clock.retrier(.seconds(60))) { throw failure }
         }
         #expect(clock.pauses == 0)
     }
@@ -83,7 +83,7 @@ import Testing
             CommandFailure(.noQuorum, "electing", isTransient: true),
             CommandFailure(.outcomeUnknown, "late", isTransient: true),
         ]
-        let outcome: String = try await WritePurpose.restoring.run(at: Key("k"), clock.repetition(.seconds(60))) {
+        let outcome: String = try await WritePurpose.restoring.run(at: Key("k"), clock.retrier(.seconds(60))) {
             if !failures.isEmpty { throw failures.removeFirst() }
             return "present"
         }
@@ -94,7 +94,7 @@ import Testing
     @Test func `a key that can't be put for a minute is named, with the last failure's code`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await WritePurpose.restoring.run(at: Key("the key"), clock.repetition(.seconds(60))) {
+            try await WritePurpose.restoring.run(at: Key("the key"), clock.retrier(.seconds(60))) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }
@@ -106,7 +106,7 @@ import Testing
     @Test func `an import that runs out of time names the key and exits with status 1`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await WritePurpose.importing.run(at: Key("k"), clock.repetition(WritePurpose.importing.retryTimeout)) {
+            try await WritePurpose.importing.run(at: Key("k"), clock.retrier(WritePurpose.importing.retryTimeout)) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }

@@ -38,8 +38,8 @@ import Testing
         var backOff = BackOff()
         let delays = (0..<8).map { _ in backOff.delay(afterRunning: .zero) }
         #expect(delays.prefix(3) == [.milliseconds(250), .milliseconds(500), .seconds(1)])
-        #expect(delays.last == BackOff.longest)
-        #expect(backOff.delay(afterRunning: BackOff.healthyUptime) == BackOff.shortest)
+        #expect(delays.last == BackOff.maximumDelay)
+        #expect(backOff.delay(afterRunning: BackOff.healthyUptime) == BackOff.minimumDelay)
     }
 
     @Test func `every process is told its part and where its log is`() throws {
@@ -53,6 +53,6 @@ import Testing
             supervisor.nodes[1].arguments
                 == ["node", "--name", "worker2", "--stop-on-end-of-input", "--config", "c.json"])
         #expect(supervisor.nodes[1].logPath == "data/worker2.log")
-        #expect(ClusterSupervisor.beside("/d/w//", ".log") == "/d/w.log")
+        #expect(ClusterSupervisor.siblingPath("/d/w//", ".log") == "/d/w.log")
     }
 }

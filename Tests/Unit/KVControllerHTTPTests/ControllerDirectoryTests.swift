@@ -7,8 +7,8 @@ import Testing
     private struct Partition: SystemPartition {
         var status = SystemStatus()
         func run(_ request: SystemRequest) -> SystemResponse { .rejected }
-        func notePeer(_ heartbeat: Heartbeat) {}
-        func noteDrop(of node: NodeID, by witness: NodeID) {}
+        func recordPeerAddress(_ heartbeat: Heartbeat) {}
+        func recordDrop(of node: NodeID, by witness: NodeID) {}
     }
 
     private let directory = ControllerDirectory(

@@ -239,7 +239,7 @@ import Testing
 
     @Test func `a control port is not ready while its node is not`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
-            cluster.controller.script.withLock { $0.unreadiness = "worker1: isolated" }
+            cluster.controller.script.withLock { $0.readinessObstacle = "worker1: isolated" }
             let ready = try await cluster.request(.get, "/readyz")
             #expect(ready.status == 503 && ready.body.contains("not_ready") && ready.body.contains("worker1: isolated"))
             #expect(try await cluster.request(.get, "/livez").status == 200)

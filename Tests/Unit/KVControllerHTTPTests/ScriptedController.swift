@@ -15,7 +15,7 @@ final class ScriptedController: ControllerService {
         var age = 0
         var audited: [AuditRecord] = []
         var obstacle: String?
-        var unreadiness: String?
+        var readinessObstacle: String?
         /// Each is reported once, except the last.
         var locations: [ControllerLocation] = [.here]
     }
@@ -33,7 +33,7 @@ final class ScriptedController: ControllerService {
 
     var expectsController: Bool { true }
 
-    func unreadiness() async -> String? { script.withLock { $0.unreadiness } }
+    func readinessObstacle() async -> String? { script.withLock { $0.readinessObstacle } }
 
     func location() async -> ControllerLocation {
         script.withLock { $0.locations.count > 1 ? $0.locations.removeFirst() : $0.locations[0] }
@@ -176,7 +176,7 @@ final class ScriptedController: ControllerService {
         try ask("\(what)\(request.acceptsLoss ? " accepting loss" : ""): \(request.restored.joined(separator: " "))")
         return RecoveryDocument(
             cluster: "test", done: !request.isRehearsal, needed: true, level: 6, nodes: [], partitions: 64,
-            incomplete: [], mustBeOff: [])
+            incomplete: [], nodesToStop: [])
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {

@@ -51,10 +51,10 @@ import Testing
         var (admission, heartbeat) = (Admission(), cluster.heartbeat(0))
         (heartbeat.name, heartbeat.node) = ("new", NodeID(9))
         admission.offer(NodeID(9), to: heartbeat)
-        #expect(try admission.judge(heartbeat, view, isInvited: false, now: view.now) == .accepted(NodeID(9)))
+        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .accepted(NodeID(9)))
         #expect(admission.checkInvariants(view.state) == ["the ID offered to new is in use or was never reserved"])
         heartbeat.incarnation += 1
-        #expect(try admission.judge(heartbeat, view, isInvited: false, now: view.now) == .new("it is new"))
+        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .new("it is new"))
         #expect(admission.offeredID(to: heartbeat) == nil)
     }
 

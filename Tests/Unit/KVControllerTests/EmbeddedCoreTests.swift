@@ -13,8 +13,8 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
     private(set) var writes: [Int] = []
     private var records: [Int: (value: [UInt8], version: Version)] = [:]
 
-    func notePeer(_ heartbeat: Heartbeat) {}
-    func noteDrop(of node: NodeID, by witness: NodeID) { witnesses.append(witness) }
+    func recordPeerAddress(_ heartbeat: Heartbeat) {}
+    func recordDrop(of node: NodeID, by witness: NodeID) { witnesses.append(witness) }
 
     func elect(_ counter: UInt64, epoch: UInt64 = 1) {
         status.term = SystemStatus.Term(ballot: Ballot(counter: counter, node: NodeID(1)), epoch: epoch)
@@ -58,9 +58,10 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         return heartbeat
     }
 
-    private func node(_ settings: ControllerSettings? = nil, mayFound: Bool = false) -> EmbeddedCore {
+    private func node(_ settings: ControllerSettings? = nil, mayCreateCluster: Bool = false) -> EmbeddedCore {
         EmbeddedCore(
-            name: four[0], settings: settings ?? cluster.fake.settings, mayFound: mayFound, system: system,
+            name: four[0], settings: settings ?? cluster.fake.settings, mayCreateCluster: mayCreateCluster,
+            system: system,
             logger: FakeCluster.silent, clock: cluster.fake.clock.clock,
             transfer: { [system] in system.transfers.append($0) }, makeRandom: { SystemRandomNumberGenerator() })
     }
@@ -239,7 +240,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         system.status = SystemStatus()
         var settings = cluster.fake.settings
         settings.nodes = [four[0]]
-        let host = node(settings, mayFound: true)
+        let host = node(settings, mayCreateCluster: true)
         let empty = heartbeat(0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) }
         #expect(throws: ControllerError.notActive) { try host.heartbeat(empty) }
         if hearsOne { _ = try? host.heartbeat(heartbeat(3)) }
@@ -249,7 +250,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
 
     @Test(arguments: [false, true]) func foundingWaitsForEveryNode(lastHasMap: Bool) {
         system.status = SystemStatus()
-        let host = node(mayFound: true)
+        let host = node(mayCreateCluster: true)
         let empty = four.indices.map { heartbeat($0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) } }
         for beat in empty.dropLast() + empty.dropLast() {
             cluster.fake.clock.advance(60_000)
@@ -257,7 +258,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         }
         _ = try? host.heartbeat(lastHasMap ? heartbeat(3) : empty[3])
         #expect(throws: ControllerError.self, "joined nodes need time to reach it") { try host.heartbeat(empty[0]) }
-        #expect(host.hearsCluster == lastHasMap)
+        #expect(host.hasDetectedCluster == lastHasMap)
         #expect(
             (host.foundingStatus(member: nil).obstacle?.contains("worker4 of an existing cluster") == true)
                 == lastHasMap)

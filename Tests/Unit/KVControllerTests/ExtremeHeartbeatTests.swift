@@ -33,19 +33,22 @@ import Testing
             guard let map = cluster.core.clusterMap else { continue }
             let reply = HeartbeatReply(verdict: .welcome, cluster: map.cluster, node: NodeID(1), map: map)
             #expect(throws: Never.self, "seed \(seed)") { try reply.checked() }
-            #expect(map.epoch < CounterRange.plausible + 1 << 41, "seed \(seed)")
-            #expect(cluster.core.view.state.nextNode < CounterRange.plausibleNode.rawValue + 1 << 21, "seed \(seed)")
+            #expect(map.epoch < CounterRange.plausibleLimit + 1 << 41, "seed \(seed)")
+            #expect(
+                cluster.core.view.state.nextNode < CounterRange.plausibleNodeLimit.rawValue + 1 << 21, "seed \(seed)")
         }
         #expect(accepted > 2 * Self.seeds.count && recoveries > Self.seeds.count / 2)
     }
 
-    @Test(arguments: [1 << 61, CounterRange.plausible, CounterRange.plausible + 1, CounterRange.limit - 1] as [UInt64])
+    @Test(
+        arguments: [1 << 61, CounterRange.plausibleLimit, CounterRange.plausibleLimit + 1, CounterRange.limit - 1]
+            as [UInt64])
     func `a recovery exceeds every ballot of a restore, and believes none far beyond`(ballot: UInt64) throws {
         var cluster = try CoreCluster()
         cluster.fake.nodes[1].adjust = { if $0.holdings != nil { $0.holdings?.partitions[0].ballot = ballot } }
         try cluster.loseController()
         try cluster.run(1_000)
-        guard ballot > CounterRange.plausible else {
+        guard ballot > CounterRange.plausibleLimit else {
             #expect(try cluster.recover(RecoveryRequest()).done && cluster.core.clusterMap!.epoch > ballot)
             return
         }
@@ -96,7 +99,7 @@ import Testing
             holdings, Traffic(), 100, 1_767_225_600_000
         )
         full.traffic?.disk = Traffic.Disk(size: 100, free: 50)
-        (full.certificateEnd, full.authorityEnd, full.unflushed, full.bytesReusable) = (1 << 31, 1 << 31, 1, 1)
+        (full.certificateEnd, full.caExpiry, full.unflushed, full.bytesReusable) = (1 << 31, 1 << 31, 1, 1)
         full.bytesReserved = 1
         (full.unreachable, full.unnamed, full.setAside, full.policy) = ([NodeID(3)], [NodeID(3)], ["old"], .standard)
         full.corruption = CorruptionReport(quarantined: [PartitionID(1)], quarantines: 1, mismatches: 1)

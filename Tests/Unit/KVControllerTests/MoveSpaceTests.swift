@@ -33,7 +33,7 @@ import Testing
         #expect(cluster.core.health().waitingForSpace == plan.waitingForSpace)
         #expect(cluster.core.health().reasonCodes == (waiting > 0 ? [.waitingForSpace] : []))
         try run(&cluster, capacity: 20_000)
-        #expect(cluster.core.view.holding(cluster.fake.nodes[0].id) == 0)
+        #expect(cluster.core.view.replicaCount(cluster.fake.nodes[0].id) == 0)
         #expect(cluster.core.health().verdict == .ok)
     }
 

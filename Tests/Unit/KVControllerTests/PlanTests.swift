@@ -70,8 +70,8 @@ import Testing
         try cluster.fake.stop("worker2", "worker3")
         try cluster.run(5_000)
         var plan = try cluster.recover(rehearsal)
-        #expect(PlanAdvice(plan, rehearsal).remarkOnNumbers == nil)
-        plan.mustBeOff.append("node 7")
+        #expect(PlanAdvice(plan, rehearsal).noteOnUnnamedNodes == nil)
+        plan.nodesToStop.append("node 7")
         let step = try #require(PlanAdvice(plan, rehearsal).steps().last)
         #expect(step.nodes == ["worker2", "worker3"] && step.text.contains("node 7: a number is the former ID"))
     }

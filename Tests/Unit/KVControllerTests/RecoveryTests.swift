@@ -85,7 +85,7 @@ import Testing
         #expect(error?.code == .conflict && error?.message.contains("stop worker2, worker3, and repeat") == true)
         #expect(await cluster.controller.clusterMap == nil)
         let response = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
-        #expect(response.done && !response.incomplete.isEmpty && response.mustBeOff == ["worker2", "worker3"])
+        #expect(response.done && !response.incomplete.isEmpty && response.nodesToStop == ["worker2", "worker3"])
         let map = try await cluster.map()
         for partition in response.incomplete {
             #expect(Set(map.partitions[partition].members) == [NodeID(1), NodeID(4)])
@@ -163,7 +163,7 @@ import Testing
         try await cluster.restartController()
         try await cluster.run(5000)
         let response = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
-        #expect(response.nodes.allSatisfy { $0.state == .putBack } && response.incomplete.count == 16)
+        #expect(response.nodes.allSatisfy { $0.state == .restoredFromCopy } && response.incomplete.count == 16)
         try await cluster.run { await $0.controller.health().verdict == .ok }
         #expect(cluster.nodes.map(\.id) == before.map(\.id))
         #expect(zip(before, cluster.nodes).allSatisfy { $0.incarnation != $1.incarnation })

@@ -134,21 +134,21 @@ import Testing
         var settings = cluster.fake.settings
         settings.allowsBootstrap = false
         var founding = Founding(settings, isFounder: true)
-        func hear(_ index: Int, mapEpoch: UInt64 = 0) {
+        func recordHeartbeat(_ index: Int, mapEpoch: UInt64 = 0) {
             var heartbeat = cluster.heartbeat(index)
             heartbeat.mapEpoch = mapEpoch
-            founding.hear(heartbeat, now: 0)
+            founding.recordHeartbeat(heartbeat, now: 0)
         }
-        for index in 0..<3 { hear(index) }
+        for index in 0..<3 { recordHeartbeat(index) }
         #expect(founding.awaited == ["worker4"] && !founding.isPossible)
         let forbidden = founding
         #expect(founding.allow(now: 0).obstacle.contains("Start worker4"))
         #expect(founding.awaited == ["worker4"])
         #expect(!founding.isDue(now: 60_000))
-        hear(3, mapEpoch: isClusterRunning ? 1 : 0)
+        recordHeartbeat(3, mapEpoch: isClusterRunning ? 1 : 0)
         #expect(founding.isDue(now: 60_000) == !isClusterRunning)
         founding = forbidden
-        hear(3)
+        recordHeartbeat(3)
         #expect(!founding.isDue(now: 60_000), "without consent")
     }
 }

@@ -88,7 +88,7 @@ import Testing
         let totals = traffic(writes: 900)
         cluster.nodes[0].adjust = { $0.traffic = totals }
         try await cluster.run(15_000)
-        let rates = try await cluster.controller.history(.quarter, of: nil).series["writes"]?.compactMap { $0 }
+        let rates = try await cluster.controller.history(.quarterHour, of: nil).series["writes"]?.compactMap { $0 }
         // The node joins at 0.5 s. The first sample ends with the first report from 5 s on.
         #expect(rates?.first == (delay == 500 ? 200 : 180))
     }
@@ -107,7 +107,7 @@ import Testing
             }
         }
         try await cluster.run(30_000)
-        let all = try await cluster.controller.history(.quarter, of: nil)
+        let all = try await cluster.controller.history(.quarterHour, of: nil)
         #expect(all.stepMs == 5_000)
         #expect(all.series.keys.sorted() == ["disk", "read_ms", "reads", "refused", "unknown", "write_ms", "writes"])
         #expect(all.series.values.allSatisfy { $0.count == 180 })

@@ -70,10 +70,10 @@ import Testing
         var cluster = try await started()
         var seen: Set<String> = []
         for round in 0..<20 {
-            let isLed = round % 4 == 0
+            let hasLeader = round % 4 == 0
             for name in four {
                 try cluster.change(name) {
-                    $0.adjust = { if !isLed { $0.leading.removeAll { $0.partition.rawValue == 7 } } }
+                    $0.adjust = { if !hasLeader { $0.leading.removeAll { $0.partition.rawValue == 7 } } }
                 }
             }
             seen.formUnion(try await verdicts(&cluster, milliseconds: 500))

@@ -192,7 +192,7 @@ import Testing
             dd 127.0.0.1:7003@17003 master - 0 1 3 connected 10923-16383 [93->-aa]
             ee 127.0.0.1:7005@17005 master - 0 1 3 connected
             """
-        let servers = RedisCluster.parse(text)
+        let servers = RedisMaster.parse(text)
         #expect(servers.map(\.endpoint.port) == [7001, 7002, 7003])
         #expect(servers.map(\.slots) == [[0...5459, 5460...5460], [5461...10922], [10923...16383]])
     }

@@ -48,11 +48,11 @@ import Testing
     @Test func `a cluster is known from the first server that answers`() async throws {
         let server = ScriptedServer()
         let cluster = try await server.whileListening { endpoint in
-            try await RedisCluster.discover([LoadEndpoint(host: "127.0.0.1", port: 1), endpoint])
+            try await RedisMaster.discover([LoadEndpoint(host: "127.0.0.1", port: 1), endpoint])
         }
         #expect(cluster.count == 1)
         let error = await #expect(throws: LoadError.self) {
-            try await RedisCluster.discover([LoadEndpoint(host: "127.0.0.1", port: 1)])
+            try await RedisMaster.discover([LoadEndpoint(host: "127.0.0.1", port: 1)])
         }
         #expect(error?.description.contains("to 127.0.0.1:1:") == true)
     }

@@ -36,7 +36,7 @@ import Testing
         #expect((json?["latency_ns"] as? [String: Any])?["p99.9"] as? Int ?? 0 > 0)
         let operations = json?["operations"] as? [String: [String: Any]]
         #expect((operations?["update"]?["latency_ns"] as? [String: Any])?["max"] as? Int ?? 0 > 0)
-        #expect(result.fault == nil)
+        #expect(result.invalidReason == nil)
         let report = LoadReport(result)
         #expect(json?["optimized"] as? Bool == false && report.text.contains("unoptimized"))
         #expect(report.text.contains("update") && report.html.contains("<polyline"))
@@ -45,7 +45,7 @@ import Testing
             #/<meta [^>]*>/#, with: "")
         let parser = XMLParser(data: Data(xml.utf8))
         #expect(parser.parse(), "\(String(describing: parser.parserError)) at line \(parser.lineNumber)")
-        #expect(report.doubts.isEmpty, "\(report.doubts)")
+        #expect(report.warnings.isEmpty, "\(report.warnings)")
     }
 
     @Test func `failures are counted by their names and the load goes on`() async throws {
@@ -64,8 +64,8 @@ import Testing
         #expect(result.tally.failures.keys.contains { $0.contains("reply starts with the unexpected byte") })
         #expect(result.tally.missing == 1 && result.tally.failed == 4)
         #expect(result.tally.done > 20)
-        #expect(LoadReport(result).doubts.count >= 5)
-        #expect(result.fault == "\(result.tally.wrong) responses were wrong" && result.tally.wrong == 2)
+        #expect(LoadReport(result).warnings.count >= 5)
+        #expect(result.invalidReason == "\(result.tally.wrong) responses were wrong" && result.tally.wrong == 2)
     }
 
     @Test func `wrong answers while warming up end the run`() async throws {
@@ -89,7 +89,7 @@ import Testing
             plan.loads = false
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.tally.wrong == 1 && result.fault == "1 responses were wrong")
+        #expect(result.tally.wrong == 1 && result.invalidReason == "1 responses were wrong")
     }
 
     @Test func `an outage until the end is seen as one`() async throws {
@@ -110,7 +110,7 @@ import Testing
             plan.loads = false
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.fault == "no operation completed")
+        #expect(result.invalidReason == "no operation completed")
         #expect(LoadReport(result).text.contains("all"))
     }
 

@@ -19,9 +19,11 @@ import Testing
     }
 
     private func worker(_ plan: LoadPlan, connections: Int) async throws -> LoadWorker<KVDialect> {
-        let holdings = plan.endpoints.map { _ in LoadServerRecords(slots: nil, names: LoadNames(prefix: plan.prefix)) }
+        let serverRecords = plan.endpoints.map { _ in
+            LoadServerRecords(slots: nil, names: LoadNames(prefix: plan.prefix))
+        }
         let worker = LoadWorker(
-            plan, place: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), holdings: holdings, ranks: nil
+            plan, index: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), serverRecords: serverRecords, ranks: nil
         ) { KVDialect(plan, endpoint: plan.endpoints[$0]) }
         try await worker.loop.flatSubmit { worker.connect(Array(0..<connections)) }.get()
         return worker

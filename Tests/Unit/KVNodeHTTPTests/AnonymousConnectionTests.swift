@@ -14,7 +14,7 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: directory.path) }
         try TokenFile().write(to: directory.tokens)
         let security = ServerSecurity(access: try AccessControl(path: directory.tokens))
-        let common = SharedServerState(
+        let serverState = SharedServerState(
             limits: HTTPServerLimits(maximumConnections: 8), hosts: AcceptedHosts(),
             metrics: RequestMetrics(labels: ["kv"], security: .none), security: security)
         let loop = EmbeddedEventLoop()
@@ -22,12 +22,13 @@ import Testing
             let channel = EmbeddedChannel(loop: loop)
             let pipeline = channel.pipeline.syncOperations
             try pipeline.addHandlers([HTTPResponseEncoder(), ByteToMessageHandler(HTTPRequestDecoder())])
-            let guardian = ConnectionGuard(common, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
+            let guardian = ConnectionGuard(
+                serverState, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
             try pipeline.addHandler(guardian)
             try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
             try channel.writeInbound(ByteBuffer(string: text))
             if let grant { #expect(guardian.assign(to: grant)) }
-            common.shutdownState.socketOpened()
+            serverState.shutdownState.socketOpened()
             return channel
         }
         let channels = [
@@ -39,7 +40,7 @@ import Testing
         ]
         loop.advanceTime(by: .seconds(3))
         #expect(channels.allSatisfy { $0.isActive })
-        common.shutdownState.socketOpened()
+        serverState.shutdownState.socketOpened()
         loop.advanceTime(by: .seconds(2))
         #expect(channels.map(\.isActive) == [false, false, false, true, true, true])
         for channel in channels { _ = try? channel.finish(acceptAlreadyClosed: true) }

@@ -30,7 +30,7 @@ import Testing
                     #expect((text.below(0x20) != 0) == bytes.contains { $0 < 0x20 })
                     #expect((text.equal(to: 0x22) != 0) == bytes.contains(0x22))
                     #expect((text.high != 0) == bytes.contains { $0 > 127 })
-                    #expect((text.deleteOrHigh != 0) == bytes.contains { $0 >= 127 })
+                    #expect((text.delOrNonASCII != 0) == bytes.contains { $0 >= 127 })
                 }
             }
         }

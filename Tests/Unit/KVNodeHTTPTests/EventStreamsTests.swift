@@ -25,9 +25,9 @@ import Testing
 
     @Test func `one token gets half of the streams, and admins find a place`() throws {
         let streams = StreamLimit(16)
-        func take(_ name: String, _ rights: Grant.Rights, _ count: Int) -> [StreamLimit.Place] {
+        func take(_ name: String, _ rights: Grant.Rights, _ count: Int) -> [StreamLimit.Permit] {
             (0..<count).compactMap { _ in
-                do { return try streams.takePlace(for: Grant(name: name, rights: rights)) } catch { return nil }
+                do { return try streams.acquirePermit(for: Grant(name: name, rights: rights)) } catch { return nil }
             }
         }
         var one = take("one", .read, 20)

@@ -14,7 +14,7 @@ import Testing
         let asked = Mutex(0)
         let held = Mutex<[@Sendable (Document) -> Void]>([])
 
-        func takes(_ head: RequestHead) -> Bool { true }
+        func handles(_ head: RequestHead) -> Bool { true }
 
         func respond(
             _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
@@ -39,20 +39,21 @@ import Testing
     private let handler: FastPathHandler
 
     init() throws {
-        let common = SharedServerState(
+        let serverState = SharedServerState(
             limits: HTTPServerLimits(), hosts: AcceptedHosts(),
             metrics: RequestMetrics(labels: ["kv"], security: .none), security: .none
         )
         let pipeline = channel.pipeline.syncOperations
         let parser = ByteToMessageHandler(HTTPRequestDecoder(leftOverBytesStrategy: .forwardBytes))
         try pipeline.addHandlers([HTTPResponseEncoder(), parser])
-        let guardian = ConnectionGuard(common, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
+        let guardian = ConnectionGuard(
+            serverState, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
         try pipeline.addHandler(guardian)
         let route = Route("/kv/*", label: "kv", access: .nothing, inputs: RouteInputs.key) {
             throw Problem.notFound(path: $0.path)
         }
         handler = FastPathHandler(
-            [FastRoute(route: route, path: responder, label: 0)], connection: guardian, common: common)
+            [FastRoute(route: route, path: responder, label: 0)], connection: guardian, serverState: serverState)
         try pipeline.addHandler(handler, position: .before(parser))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
     }
@@ -132,7 +133,7 @@ import Testing
         var encoder = DocumentEncoder(dates: DateField())
         let bodies = [100, 10, 0, 5_000, 100, 600, 100].enumerated().map { String(repeating: "\($0)", count: $1) }
         let responses = bodies.map {
-            encoder.encode(Document(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, ends: false)
+            encoder.encode(Document(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, shouldClose: false)
         }
         #expect(responses.map { String(buffer: $0).components(separatedBy: "\r\n\r\n")[1...].joined() } == bodies)
     }
@@ -141,7 +142,8 @@ import Testing
     func `a leader's name that no header may hold is left out`(leader: String) {
         func written(_ leader: String) -> String {
             var bytes = ByteSink(capacity: 0)
-            Document(.ok, leader: leader).write(to: &bytes, lines: [], requestID: "r", isHead: false, ends: false)
+            Document(.ok, leader: leader).write(
+                to: &bytes, lines: [], requestID: "r", isHead: false, shouldClose: false)
             return String(decoding: bytes.finish(), as: UTF8.self)
         }
         #expect(written(leader) == "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Request-Id: r\r\n\r\n")

@@ -28,7 +28,7 @@ import Testing
         Array("+1".utf8), Array(" ,".utf8), Array("HTTP/1.0".utf8), Array("Upgrade: h2c\r\n".utf8),
     ]
 
-    private func find(_ bytes: some Sequence<UInt8>) throws(RequestHead.Unclear) -> RequestHead.Found? {
+    private func find(_ bytes: some Sequence<UInt8>) throws(RequestHead.NeedsGeneralParser) -> RequestHead.Found? {
         try RequestHead.find(in: ByteBuffer(bytes: bytes), maximumFields: 100)
     }
 
@@ -94,7 +94,7 @@ import Testing
             #expect(seen.uri == target && seen.method.rawValue == head.head.method.rawValue, shown)
             #expect(seen.version == .http1_1, shown)
             // Nothing is read after a request that the client marks as its last.
-            #expect((parsed(bytes[..<end] + Self.next)?.heads == 2) == !head.head.ends, shown)
+            #expect((parsed(bytes[..<end] + Self.next)?.heads == 2) == !head.head.shouldClose, shown)
             #expect(values("host", seen) == [head.head.host], shown)
             guard head.isPlain else { continue }
             #expect(values("if-match", seen) == (head.head.ifMatch.map { [$0] } ?? []), shown)
@@ -127,6 +127,6 @@ import Testing
         "GET /a b HTTP/1.1\r\n", "GET /\u{E9} HTTP/1.1\r\n",
     ])
     func `what is unclear is left to the parser`(text: String) {
-        #expect(throws: RequestHead.Unclear.self) { try find(text.utf8) }
+        #expect(throws: RequestHead.NeedsGeneralParser.self) { try find(text.utf8) }
     }
 }

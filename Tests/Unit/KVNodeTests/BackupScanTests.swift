@@ -11,7 +11,7 @@ import Testing
     private func start(_ id: UInt64, as cursor: BackupCursor, at node: SteppedCore) -> Bool {
         let isBusy = Mutex<Bool?>(nil)
         let request = PeerRequest.backup(SteppedCore.partition, BackupRequest(id: id, prefix: [], cursor: cursor))
-        node.core.requests.ask(NodeID(1), request, deadline: .max) { reply in
+        node.core.requests.sendRequest(NodeID(1), request, deadline: .max) { reply in
             if case .backup(let step)? = reply { isBusy.withLock { $0 = step.state == .busy } }
         }
         return isBusy.withLock { $0 } == false

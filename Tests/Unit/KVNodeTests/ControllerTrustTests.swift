@@ -49,10 +49,10 @@ import Testing
     @Test func `a node shows where its directory was found until the controller welcomes it`() {
         var position = StartPosition(found: 100)
         // Startup itself has written something.
-        #expect(position.shown(101) == 100)
-        #expect(position.shown(250) == 100)
+        #expect(position.reported(101) == 100)
+        #expect(position.reported(250) == 100)
         position.welcomed()
-        #expect(position.shown(250) == 250)
+        #expect(position.reported(250) == 250)
     }
 
     @Test func lowerBallotsAreIgnoredUntilTheHigherOneIsSilent() {

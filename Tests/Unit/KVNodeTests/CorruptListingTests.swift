@@ -70,7 +70,7 @@ import Testing
             }
             let before = await ballots(members, of: partition)
             let first = await asker.node.core.report()?.leaders[Int(partition.rawValue)]
-            let (believed, page) = try await listWatching(asker.node, partition)
+            let (presumed, page) = try await listWatching(asker.node, partition)
             let after = await ballots(members, of: partition)
             // A leader that checks its records before the last replica is corrupted repairs the other replicas from
             // that one.
@@ -81,7 +81,7 @@ import Testing
             // nothing.
             guard before == after && before.count == 1 && first == before.keys.first || attempt == 20 else { continue }
             #expect(page.incomplete == [partition])
-            #expect(believed == Set(before.keys), "led by \(before), then by \(after)")
+            #expect(presumed == Set(before.keys), "led by \(before), then by \(after)")
             break
         }
         try await cluster.end(members)
@@ -101,16 +101,16 @@ import Testing
     /// A page, and every node that this node believes to be the leader until the page arrives.
     private func listWatching(
         _ node: Node, _ partition: PartitionID
-    ) async throws -> (believed: Set<NodeID>, page: ListReply) {
+    ) async throws -> (presumed: Set<NodeID>, page: ListReply) {
         async let page = node.list(everything)
         let isOver = Flag()
         let watch = Task {
-            var believed: Set<NodeID> = []
+            var presumed: Set<NodeID> = []
             repeat {
-                if let leader = await node.core.report()?.leaders[Int(partition.rawValue)] { believed.insert(leader) }
+                if let leader = await node.core.report()?.leaders[Int(partition.rawValue)] { presumed.insert(leader) }
                 try await Task.sleep(for: .milliseconds(1))
             } while !isOver.isSet
-            return believed
+            return presumed
         }
         let done = await page
         isOver.set()

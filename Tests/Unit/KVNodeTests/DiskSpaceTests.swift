@@ -137,7 +137,7 @@ import Testing
             #expect(node.outcome(of: .put(key, bytes: bytes)) == .refused(.full))
         }
         let accepted = (0..<300).count { node.outcome(of: .put("{db\($0)}!root", bytes: 32))?.isApplied == true }
-        #expect(accepted == (level == 9 ? DiskState.maximumPauses : 0))
+        #expect(accepted == (level == 9 ? DiskState.maximumPauseNotes : 0))
     }
 
     @Test func `a follower that takes only deletes also takes reclaim notes`() throws {
@@ -203,7 +203,7 @@ import Testing
     /// Stores transaction records as if they had arrived before the disk was full.
     private func begun(_ register: Register, in partitions: ClosedRange<UInt16>, on node: SteppedCore) {
         for partition in partitions { node.storage.save(PartitionID(partition), register) }
-        node.storage.backlogWithSpace = node.storage.view.journalBytes
+        node.storage.unflushedBytesBeforeFull = node.storage.view.journalBytes
         node.run()
     }
 
@@ -231,7 +231,7 @@ import Testing
         let (large, elsewhere) = (try write("a", bytes: 8 << 20), try write("b", bytes: 8 << 20, leader: leader))
         let membership = Membership(initial: [1, 2, 3].map { NodeID($0) })
         func accepts(_ message: Message) -> Bool {
-            node.core.disk.makesException(for: message, in: SteppedCore.partition, membership: membership)
+            node.core.disk.storesDespiteFullDisk(for: message, in: SteppedCore.partition, membership: membership)
         }
         func begin(_ write: KeyRecord, in partitions: ClosedRange<UInt16>) {
             begun(register(write), in: partitions, on: node)

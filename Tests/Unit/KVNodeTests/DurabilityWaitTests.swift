@@ -63,7 +63,7 @@ import Testing
             storage: storage,
             stored: .init(identity: NodeIdentity(cluster: 0, node: NodeID(0), name: "a", incarnation: 1, boot: 1)),
             links: NoLinks(), logger: logger)
-        storage.saveNode("something", [1])
+        storage.saveNodeMetadata("something", [1])
         try await body(core, storage)
         try storage.stop()
     }

@@ -20,15 +20,15 @@ import Testing
     @Test func hungSyncMakesANodeUnready() {
         #expect(StorageHealth(syncMilliseconds: 4_999).conditions.isEmpty)
         var watch = JournalStallDetector()
-        _ = watch.look(appended: 1, durable: 1, now: 1_000)
+        _ = watch.check(appended: 1, durable: 1, now: 1_000)
         for now in stride(from: 1_050 as UInt64, through: 8_000, by: 50) {
-            _ = watch.look(appended: 2, durable: 1, now: now)
+            _ = watch.check(appended: 2, durable: 1, now: now)
         }
         let health = StorageHealth(syncMilliseconds: watch.stalledMilliseconds)
         #expect(!health.isReady)
         #expect(health.conditions.map(\.code) == [.diskStalled])
         #expect(health.conditions.first?.milliseconds == 7_000)
-        _ = watch.look(appended: 2, durable: 2, now: 8_050)
+        _ = watch.check(appended: 2, durable: 2, now: 8_050)
         #expect(watch.stalledMilliseconds == 0)
     }
 

@@ -4,37 +4,37 @@ import Testing
 
 @Suite struct JournalStallDetectorTests {
     /// Polls every 50 ms until `end`, and returns the findings with their times.
-    private func look(
+    private func check(
         _ watch: inout JournalStallDetector, from start: UInt64, to end: UInt64, appended: UInt64, durable: UInt64
     ) -> [(UInt64, JournalStallDetector.Finding)] {
         stride(from: start, to: end, by: 50).compactMap { now in
-            watch.look(appended: appended, durable: durable, now: now).map { (now, $0) }
+            watch.check(appended: appended, durable: durable, now: now).map { (now, $0) }
         }
     }
 
     @Test func aStallIsToldOnceAndItsEnd() {
         var watch = JournalStallDetector()
-        #expect(look(&watch, from: 0, to: 5_000, appended: 7, durable: 7).isEmpty, "nothing to wait for")
-        let stalled = look(&watch, from: 5_000, to: 8_000, appended: 9, durable: 7)
+        #expect(check(&watch, from: 0, to: 5_000, appended: 7, durable: 7).isEmpty, "nothing to wait for")
+        let stalled = check(&watch, from: 5_000, to: 8_000, appended: 9, durable: 7)
         #expect(stalled.map(\.1) == [.stalled])
         #expect(stalled.first.map(\.0) == 4_950 + JournalStallDetector.timeout)
-        let over = look(&watch, from: 8_000, to: 12_000, appended: 9, durable: 9)
+        let over = check(&watch, from: 8_000, to: 12_000, appended: 9, durable: 9)
         #expect(over.map(\.1) == [.over(milliseconds: 8_000 - 4_950)])
     }
 
     @Test func aBusyDiskThatGetsOnIsNoStall() {
         var watch = JournalStallDetector()
         for step in 0..<100 as Range<UInt64> {
-            #expect(watch.look(appended: 1_000 + step, durable: step, now: 900 * step / 2) == nil)
+            #expect(watch.check(appended: 1_000 + step, durable: step, now: 900 * step / 2) == nil)
         }
     }
 
     /// The process itself was paused, not the disk.
     @Test func whoWasHeldUpItselfAccusesNoDisk() {
         var watch = JournalStallDetector()
-        _ = look(&watch, from: 0, to: 500, appended: 2, durable: 1)
-        #expect(watch.look(appended: 2, durable: 1, now: 60_000) == nil)
-        #expect(look(&watch, from: 60_050, to: 60_950, appended: 2, durable: 1).isEmpty)
-        #expect(look(&watch, from: 60_950, to: 61_500, appended: 2, durable: 1).map(\.1) == [.stalled])
+        _ = check(&watch, from: 0, to: 500, appended: 2, durable: 1)
+        #expect(watch.check(appended: 2, durable: 1, now: 60_000) == nil)
+        #expect(check(&watch, from: 60_050, to: 60_950, appended: 2, durable: 1).isEmpty)
+        #expect(check(&watch, from: 60_950, to: 61_500, appended: 2, durable: 1).map(\.1) == [.stalled])
     }
 }

@@ -4,7 +4,7 @@ import Testing
 @Suite struct MachineMemoryTests {
     private func limit(groups: String, mounts: String, _ files: [String: String]) -> Int? {
         let all = files.merging(["/proc/self/cgroup": groups, "/proc/self/mountinfo": mounts]) { $1 }
-        return MachineMemory.groupLimit { all[$0] }
+        return MachineMemory.cgroupLimit { all[$0] }
     }
 
     @Test func `the lowest limit of nested groups applies`() {
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func `without groups the physical memory applies`() {
-        #expect(MachineMemory.groupLimit { _ in nil } == nil)
+        #expect(MachineMemory.cgroupLimit { _ in nil } == nil)
         #expect(MachineMemory.bytes ?? 0 > 64 << 20)
     }
 }

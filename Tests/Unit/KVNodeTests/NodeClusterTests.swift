@@ -86,10 +86,10 @@ import Testing
             ReplicasReply.Replica(node: name, isLeader: leads, state: state, record: nil)
         }
         let others = [replica("a"), replica("b", .unreachable)]
-        #expect(Node.leader(others + [replica("c", leads: true)], believed: "a") == "c")
-        #expect(Node.leader(others, believed: "a") == nil, "it says that it does not")
-        #expect(Node.leader(others, believed: "b") == "b", "it may")
-        #expect(Node.leader(others, believed: nil) == nil)
+        #expect(Node.leader(others + [replica("c", leads: true)], presumed: "a") == "c")
+        #expect(Node.leader(others, presumed: "a") == nil, "it says that it does not")
+        #expect(Node.leader(others, presumed: "b") == "b", "it may")
+        #expect(Node.leader(others, presumed: nil) == nil)
     }
 
     @Test func theBytesThatAMemberSendsAnotherReceives() async throws {

@@ -238,11 +238,11 @@ import Testing
                 replies.withLock { $0.append(reply) }
             }
             turn { replies.withLock { $0.isEmpty } }
-            guard case .list(let entries, _, let unable)?? = replies.withLock({ $0.first }) else {
+            guard case .list(let entries, _, let unavailable)?? = replies.withLock({ $0.first }) else {
                 Issue.record("no page")
                 return
             }
-            #expect(entries.map(\.key) == [key] && unable == [partition] && core.context.now < deadline)
+            #expect(entries.map(\.key) == [key] && unavailable == [partition] && core.context.now < deadline)
         }
     }
 
@@ -327,7 +327,7 @@ import Testing
         try withCore { core, _, _ in
             let partition = PartitionID(0)
             core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
-            let deleted = PageBounds.entriesLookedAt + 100
+            let deleted = PageBounds.entriesExamined + 100
             for number in 0..<deleted {
                 let key = key(10_000 + number, of: partition)
                 core.context.storage.put(partition, key, record(key, nil), replacing: nil)
@@ -337,7 +337,7 @@ import Testing
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: true, localOnly: true)
             let first = PageMerge([partition], request, storage: core.context.storage, wall: 0, mayBlock: true)
             #expect(first.entries.isEmpty)
-            #expect(first.reach == key(10_000 + PageBounds.entriesLookedAt - 1, of: partition))
+            #expect(first.reach == key(10_000 + PageBounds.entriesExamined - 1, of: partition))
             var rest = request
             rest.after = first.reach
             let second = PageMerge([partition], rest, storage: core.context.storage, wall: 0, mayBlock: true)

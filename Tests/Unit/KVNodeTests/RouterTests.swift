@@ -17,12 +17,12 @@ extension ClusterMap {
         var now: UInt64 = 0
         let me = NodeID(4)
         var map: ClusterMap? = .of([Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])])
-        var role = Router.Role.outsider
+        var role = Router.Role.nonMember
         var connected: Set<UInt32> = [1, 2, 3]
 
         func role(in partition: PartitionID) -> Router.Role { role }
         func isConnected(_ node: NodeID) -> Bool { connected.contains(node.rawValue) }
-        func serves(_ node: NodeID) -> Bool { true }
+        func acceptsOperations(_ node: NodeID) -> Bool { true }
     }
 
     private let get = Operation.get(Key(unchecked: [1]))
@@ -54,7 +54,7 @@ extension ClusterMap {
         route(2, get)
         view.connected.remove(1)
         #expect(router.checkInvariants(in: view).count == 2)
-        #expect(router.lose(NodeID(1), in: view).map(\.outcome) == [.unknown(acked: 0, required: 2)])
+        #expect(router.peerDisconnected(NodeID(1), in: view).map(\.outcome) == [.unknown(acked: 0, required: 2)])
         #expect(router.checkInvariants(in: view) == [])
         #expect(router.takeRetries(now: 10).map(\.id) == [2])
     }

@@ -13,7 +13,7 @@ import Testing
         let listings: SharedListings
         let begun = Atomic(0)
 
-        init(longestWait: Duration) { listings = SharedListings(longestWait: longestWait) }
+        init(maximumWait: Duration) { listings = SharedListings(maximumWait: maximumWait) }
 
         func start() -> Task<Int, Never> {
             Task {
@@ -28,7 +28,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `requests during a listing share the next, unless it is cancelled`(isCancelled: Bool) async throws {
-        let source = Source(longestWait: .seconds(3_600))
+        let source = Source(maximumWait: .seconds(3_600))
         let first = source.start()
         try await eventually("the first listing runs") { source.begun.load(ordering: .relaxed) == 1 }
         let second = source.start()
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func `a hung listing does not block the next`() async throws {
-        let source = Source(longestWait: .milliseconds(1))
+        let source = Source(maximumWait: .milliseconds(1))
         let first = source.start()
         defer { first.cancel() }
         try await eventually("the first listing runs") { source.begun.load(ordering: .relaxed) == 1 }

@@ -51,7 +51,7 @@ import Testing
             image.put(key, record(bytes: 100), in: storage)
             var bytes = try #require(try storage.node(name))
             bytes[30] ^= 1
-            storage.saveNode(name, isLost ? nil : bytes)
+            storage.saveNodeMetadata(name, isLost ? nil : bytes)
             let error = #expect(throws: StorageError.self) { try SystemImage(from: storage, isExpected: true) }
             #expect(error?.code == .damaged)
         }

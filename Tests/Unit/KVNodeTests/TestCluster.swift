@@ -74,7 +74,7 @@ final class TestCluster: Sendable {
         let dataDirectory = try DataDirectory(path: path, backendType: "file")
         let backend = wrap(try FileBackend.factory.open(BackendContext(path: path, partitions: Self.partitions)))
         var machine = MachineSettings()
-        machine.beacon = 50
+        machine.heartbeatInterval = 50
         machine.electionTimeout = electionTimeout
         let settings = NodeSettings(
             name: name, clusterName: "test", policy: policy, partitions: Self.partitions,

@@ -13,8 +13,8 @@ import Testing
             next: isLast ? nil : numbers.last.map(key))
     }
 
-    private func keys(_ count: WalkCount, _ after: Int?, isOver: Bool = false) -> UInt64 {
-        count.keys(behind: WalkPosition(buckets: .max, after: after.map(key), isOver: isOver))
+    private func keys(_ count: WalkCount, _ after: Int?, isFinished: Bool = false) -> UInt64 {
+        count.keys(behind: WalkPosition(buckets: .max, after: after.map(key), isFinished: isFinished))
     }
 
     @Test func aWalkPassesTheKeysOfItsPages() {
@@ -28,7 +28,7 @@ import Testing
         #expect(keys(count, 14) == 15)
         count.read(page(15..<22, isLast: true), after: key(14))
         #expect(keys(count, 14) == 15)
-        #expect(keys(count, nil, isOver: true) == 22)
+        #expect(keys(count, nil, isFinished: true) == 22)
     }
 
     @Test func aPageThatIsReadAgainCountsOnce() {
@@ -43,12 +43,12 @@ import Testing
     }
 
     @Test func whatIsLeftIsEstimatedFromTheMean() {
-        let half = WalkPosition(buckets: 0xFFFF_FFFF, after: key(1), isOver: false)
+        let half = WalkPosition(buckets: 0xFFFF_FFFF, after: key(1), isFinished: false)
         let progress = Heartbeat.Progress(
             passed: 100, walk: half, nodeKeys: 4_000, nodeBytes: 400_000, partitions: 4)
         #expect(progress == Heartbeat.Progress(keys: 100, keysLeft: 400, bytes: 10_000, bytesLeft: 40_000))
         var over = half
-        over.isOver = true
+        over.isFinished = true
         #expect(
             Heartbeat.Progress(passed: 700, walk: over, nodeKeys: 4_000, nodeBytes: 0, partitions: 4)
                 == Heartbeat.Progress(keys: 700, keysLeft: 0, bytes: 0, bytesLeft: 0))

@@ -70,7 +70,7 @@ final class WatchWorld: WatchRoutes {
     }
 
     func lacksLink(toReplicaOf partition: Int) -> Bool { false }
-    func distrust(_ node: NodeID, in partition: PartitionID) {}
+    func invalidateLeader(_ node: NodeID, in partition: PartitionID) {}
 
     @discardableResult
     func open(_ text: String, isKey: Bool = false) -> Client {
@@ -124,18 +124,18 @@ final class WatchWorld: WatchRoutes {
             polls += 1
             nodes[Int(poll.node.rawValue)].add(
                 PendingWatchPoll(
-                    partitions: poll.partitions, prefix: poll.scope.prefix, values: true, askedAt: now,
+                    partitions: poll.partitions, prefix: poll.scope.prefix, values: true, receivedAt: now,
                     deadline: now + UInt64(poll.waitMilliseconds)
                 ) { [replies] reply in replies.all.locked { $0.append((poll, reply)) } })
         }
         for node in nodes.indices {
-            nodes[node].tell(now: now) { partition, version, _, limit in
+            nodes[node].respondToPolls(now: now) { partition, version, _, limit in
                 look(node, Int(partition.rawValue), version, limit: limit)
             }
         }
         for (poll, var reply) in replies.all.locked({ exchange(&$0, with: []) }) {
-            if echoes, case .changes(let changes, let reached, let lost, let unable)? = reply {
-                reply = .changes(changes, reached: poll.partitions + reached, lost: lost, unable: unable)
+            if echoes, case .changes(let changes, let reached, let lost, let unavailable)? = reply {
+                reply = .changes(changes, reached: poll.partitions + reached, lost: lost, unavailable: unavailable)
             }
             let delay: UInt64 = isLossy && random.below(3) == 0 ? random.below(400) : 0
             inFlight.append((now + delay, poll, isLossy && random.below(20) == 0 ? nil : reply))
@@ -149,17 +149,17 @@ final class WatchWorld: WatchRoutes {
         let seen = version.map { Int($0.sequence) } ?? log.count
         guard seen <= log.count, log.count - seen <= retention else { return .lost(upTo: Self.version(log.count)) }
         let changes = log[seen...].prefix(limit)
-        return .told(Array(changes), upTo: Self.version(seen + changes.count))
+        return .reported(Array(changes), upTo: Self.version(seen + changes.count))
     }
 
     /// Between two positions without a reset, a client gets exactly the matching changes of the log, in order.
     private func check(_ delivery: Watcher.Delivery, _ client: Client) {
         if client.busyUntil != nil { problems.append("\(client.id) got a delivery while it was busy") }
         client.busyUntil = now + (isLossy && random.below(8) == 0 ? random.below(1_500) : 0)
-        client.beganWithReset = client.beganWithReset ?? delivery.news.isReset
-        client.isBehind = delivery.news.isBehind
+        client.beganWithReset = client.beganWithReset ?? delivery.finalReport.isReset
+        client.isBehind = delivery.finalReport.isBehind
         for index in client.scope.partitions(of: logs.count) where !client.isBehind && !echoes {
-            if delivery.news.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
+            if delivery.finalReport.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
                 problems.append("\(client.id) is current without the changes from before it connected")
             }
         }
@@ -174,14 +174,14 @@ final class WatchWorld: WatchRoutes {
                 problems.append("\(client.id) got a change after a gap, before the reset")
             }
         }
-        defer { client.cursor = delivery.news.cursor }
-        guard !delivery.news.isReset else {
+        defer { client.cursor = delivery.finalReport.cursor }
+        guard !delivery.finalReport.isReset else {
             client.resets += 1
             client.received = []
             return
         }
         for index in client.scope.partitions(of: logs.count) {
-            let (from, to) = (client.cursor.versions[index], delivery.news.cursor.versions[index])
+            let (from, to) = (client.cursor.versions[index], delivery.finalReport.cursor.versions[index])
             guard from != to else { continue }
             guard let from, let to, from < to else { return problems.append("\(client.id) jumped without a reset") }
             let isCovered = { (change: ChosenChange) in

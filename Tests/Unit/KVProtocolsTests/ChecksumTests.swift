@@ -34,7 +34,7 @@ import Testing
                     crc.update(UnsafeRawBufferPointer(rebasing: $0[start..<start + length]))
                 }
                 #expect(crc.value == ChecksumTests.reference(bytes), "\(length) bytes from \(start)")
-                for (way, function) in [("tables", CRC32C.updateWithTables), ("lanes", CRC32C.inLanes)] {
+                for (way, function) in [("tables", CRC32C.updateWithTables), ("lanes", CRC32C.updateInLanes)] {
                     let state = ChecksumTests.noise.withUnsafeBytes {
                         function(0xFFFF_FFFF, UnsafeRawBufferPointer(rebasing: $0[start..<start + length]))
                     }

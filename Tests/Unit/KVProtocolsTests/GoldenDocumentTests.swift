@@ -81,9 +81,9 @@ import Testing
             "read":{"count":22,"p50":23,"p99":24},"journal_sync":{"count":25,"p50":26,"p99":27}}}
             """
         let beat = try compare(Heartbeat.self, "heartbeat", bytes: Data(text.utf8))
-        #expect([beat.isUnconfirmed, beat.isCopy, beat.hearsCluster] == [true, false, true])
+        #expect([beat.isUnconfirmed, beat.isCopy, beat.hasDetectedCluster] == [true, false, true])
         #expect(beat.gainsFromMigration == false && beat.backendName == "page" && beat.rollout == Rollout(next: "b"))
-        #expect(beat.authorityEnd == 10 && beat.bytesReusable == 11 && beat.audit?.map(\.timeMs) == [16])
+        #expect(beat.caExpiry == 10 && beat.bytesReusable == 11 && beat.audit?.map(\.timeMs) == [16])
         #expect(beat.backendChange?.state == .failed && beat.backendChange?.bytesAfter == 15)
         #expect(beat.latency?.milliseconds == 17 && beat.latency?.journalSync?.p99 == 27)
         let states = Data(#"["running","finished","failed"]"#.utf8)

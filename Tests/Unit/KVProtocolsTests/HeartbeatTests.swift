@@ -57,7 +57,7 @@ import Testing
         (latency.commit, latency.read, latency.journalSync) = (summary, summary, summary)
         latency.committedOperations = 35
         heartbeat.latency = latency
-        (heartbeat.isUnconfirmed, heartbeat.isCopy, heartbeat.hearsCluster) = (true, true, true)
+        (heartbeat.isUnconfirmed, heartbeat.isCopy, heartbeat.hasDetectedCluster) = (true, true, true)
         (heartbeat.dropped, heartbeat.isServing, heartbeat.servedBoot) = ([NodeID(4)], true, 2)
         heartbeat.leftBehind = LeftBehind(node: NodeID(1), witness: NodeID(2), mapEpoch: 3, wasServing: true)
         heartbeat.dropClaimants = ["worker5"]
@@ -66,7 +66,7 @@ import Testing
             directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
         heartbeat.rollout = Rollout(next: "worker1")
         heartbeat.isLeaving = true
-        heartbeat.authorityEnd = 36
+        heartbeat.caExpiry = 36
         heartbeat.audit = [
             AuditRecord(
                 id: "a", timeMs: 37, action: "token.add", target: "b", token: "c", client: "d", via: "e", outcome: "ok")

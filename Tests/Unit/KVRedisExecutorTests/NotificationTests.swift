@@ -214,7 +214,7 @@ import Testing
         listeners.receive(Poll(session: 0, received: 0, address: ""), from: 1, isLocal: true, now: 0) {
             if case .response(let bytes) = $0 { response = bytes }
         }
-        listeners.responsePolls(of: partition)
+        listeners.respondToPolls(of: partition)
         #expect(try PollReply(decoding: response).events == (hasGap ? [.gap] : []))
     }
 

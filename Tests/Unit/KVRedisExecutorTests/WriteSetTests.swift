@@ -415,7 +415,7 @@ import Testing
         var results = [listener.start(command)]
         partition.run(for: 20)
         results += afterwards()
-        partition.run(for: 2 * WriteSetDriver.patience) { results.allSatisfy { $0.text != nil } }
+        partition.run(for: 2 * WriteSetDriver.progressTimeout) { results.allSatisfy { $0.text != nil } }
         return results.map(\.text)
     }
 

@@ -42,7 +42,7 @@ struct RecordSetTests {
     @Test func rollbacksKeepEarlierWritesAndAllReads() throws {
         let records = open()
         try records.put(b, .init([1]))
-        records.beginUnit()
+        records.beginNextRequest()
         try records.put(b, .init([2]))
         records.beginCommand()
         _ = try records.get(a)
@@ -50,16 +50,16 @@ struct RecordSetTests {
         try records.put(b, .init([3, 3]))
         records.rollBackCommand()
         #expect(records.writes.map(\.value?.bytes) == [[2]])
-        records.rollBackUnit()
+        records.rollBackRequest()
         #expect(records.writes.map(\.value?.bytes) == [[1]])
-        #expect(!records.hasUnitWritten && records.writtenBytes == 1)
+        #expect(!records.hasRequestWritten && records.writtenBytes == 1)
         #expect(records.comparisons.map(\.key) == [a])
     }
 
     @Test func aRolledBackBlindWriteRevealsTheStoredRecord() throws {
         let records = open()
         try records.put(a, nil)
-        records.rollBackUnit()
+        records.rollBackRequest()
         #expect(try records.get(a)?.bytes == [1, 1])
         #expect(records.comparisons.map(\.version) == [version])
     }
@@ -71,7 +71,7 @@ struct RecordSetTests {
         for number: UInt8 in 10..<20 { try records.put(b, .init([number])) }
         records.rollBackCommand()
         #expect(records.writes.map(\.value?.bytes) == [[9]])
-        records.rollBackUnit()
+        records.rollBackRequest()
         #expect(records.writes.isEmpty)
     }
 
@@ -81,11 +81,11 @@ struct RecordSetTests {
         #expect(throws: CommandAbort.overLimit("reads more than 1 keys")) { try records.get(b) }
         for _ in 0..<3 { try records.put(a, .init([1, 2])) }
         #expect(throws: CommandAbort.overWriteLimit("1 records")) { try records.put(b, nil) }
-        records.rollBackUnit()
+        records.rollBackRequest()
         #expect(throws: CommandAbort.overWriteLimit("2 bytes")) { try records.put(a, .init([1, 2, 3])) }
-        records.rollBackUnit()
+        records.rollBackRequest()
         try records.put(a, nil)
-        records.beginUnit()
+        records.beginNextRequest()
         _ = try records.get(b)
         try records.put(b, nil)
         #expect(records.writes.map(\.key) == [a, b])

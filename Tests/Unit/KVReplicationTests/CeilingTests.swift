@@ -8,7 +8,7 @@ import Testing
 
     @Test func `a replica catches up with peers whose ballots are far beyond the plausible range`() throws {
         let script = Script()
-        let far = CounterRange.plausible + 5 << 20
+        let far = CounterRange.plausibleLimit + 5 << 20
         for node in [NodeID(1), NodeID(2)] {
             var state = script.machines[node]!.state
             state.promised = Ballot(counter: far, node: NodeID(1))
@@ -27,9 +27,9 @@ import Testing
         let script = Script()
         script.elect()
         let state = script.machines[NodeID(3)]!.state
-        let ballot = Ballot(counter: CounterRange.plausible + 2 << 20, node: NodeID(2))
+        let ballot = Ballot(counter: CounterRange.plausibleLimit + 2 << 20, node: NodeID(2))
         let header = Header(epoch: state.membership.epoch, ballot: ballot, purgeEpoch: 0)
-        script.step(NodeID(3), .message(from: NodeID(2), header, .prepare(state.membership, polite: true)))
+        script.step(NodeID(3), .message(from: NodeID(2), header, .prepare(state.membership, isForced: true)))
         #expect(script.machines[NodeID(3)]?.state == state)
     }
 }

@@ -14,7 +14,7 @@ import Testing
         for node in script.nodes { script.machines[node]?.transfersLogs = true }
         script.elect()
         var position: Version?
-        if case .told(_, let upTo)? = changes(at: 1, after: nil) { position = upTo }
+        if case .reported(_, let upTo)? = changes(at: 1, after: nil) { position = upTo }
         script.ask(.transaction(Transaction(tests: [], then: [.put(x, "1"), .put(y, "2")], otherwise: [])))
         script.run(milliseconds: 1_500)
         return try #require(position)
@@ -27,7 +27,7 @@ import Testing
 
     private func values(at node: UInt32, after version: Version) -> [String] {
         switch changes(at: node, after: version) {
-        case .told(let told, _)?: told.map { String(decoding: $0.record.value ?? [], as: UTF8.self) }
+        case .reported(let reported, _)?: reported.map { String(decoding: $0.record.value ?? [], as: UTF8.self) }
         case .lost?: ["reset"]
         default: ["wait"]
         }

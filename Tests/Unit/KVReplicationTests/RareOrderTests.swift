@@ -156,7 +156,7 @@ import Testing
         for (ballot, purgeEpoch) in [(highest, 0), (state.promised, .max), (state.promised, 0)] as [(Ballot, UInt64)] {
             let header = Header(epoch: epoch, ballot: ballot, purgeEpoch: purgeEpoch)
             for message in [
-                .preVote(state.membership, polite: false), .prepare(state.membership, polite: false),
+                .preVote(state.membership, isForced: false), .prepare(state.membership, isForced: false),
                 .confirm(round: .max), .confirmed(round: .max), .accepted(sequence: .max), .rejected(rejection),
                 .handOver,
                 .resigned,

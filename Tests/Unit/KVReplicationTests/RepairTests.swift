@@ -6,11 +6,11 @@ import Testing
 /// How a leader brings an empty member up to date.
 @Suite struct RepairTests {
     /// The number of records that one leader copies to node 3, which confirms none of them.
-    private func copies(window: Int, valueBytes: Int, isCalm: Bool = false) -> Int {
+    private func copies(window: Int, valueBytes: Int, hasNoClientLoad: Bool = false) -> Int {
         var settings = MachineSettings()
         settings.recentChanges = 0
         settings.repairWindow = window
-        settings.calmRepairFactor = 4
+        settings.idleRepairFactor = 4
         let script = Script(settings: settings)
         script.elect()
         script.isolate(3)
@@ -23,7 +23,9 @@ import Testing
                 promised: .zero, purgeEpoch: 0))
         script.step(NodeID(1), .resign)
         script.start(NodeID(3))
-        for node in [1, 2] { script.step(NodeID(UInt32(node)), .repair(isAllowed: true, isCalm: isCalm)) }
+        for node in [1, 2] {
+            script.step(NodeID(UInt32(node)), .repair(isAllowed: true, hasNoClientLoad: hasNoClientLoad))
+        }
         var sent: [Ballot: Set<Key>] = [:]
         var confirmations: [Script.Parcel] = []
         script.loses = { parcel in
@@ -55,7 +57,7 @@ import Testing
     }
 
     @Test func moreIsOnItsWayWhileNobodyWaits() {
-        let most = copies(window: 4, valueBytes: 1, isCalm: true)
+        let most = copies(window: 4, valueBytes: 1, hasNoClientLoad: true)
         #expect(most > 4 && most <= 16)
     }
 

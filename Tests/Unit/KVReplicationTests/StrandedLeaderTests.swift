@@ -11,7 +11,7 @@ import Testing
         script.crash(NodeID(failed))
         for node in script.nodes { script.step(node, .peerLost(NodeID(failed))) }
         script.run(milliseconds: 3_000)
-        #expect(script.machines[try #require(script.leader)]?.isStranded == (failed == 1))
+        #expect(script.machines[try #require(script.leader)]?.lacksQuorumToSync == (failed == 1))
         if failed == 1 {
             #expect(script.ask(.get(x)) == .refused(.noQuorum(reachable: 2, required: 3)))
         } else {

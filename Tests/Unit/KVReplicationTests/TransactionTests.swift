@@ -202,7 +202,7 @@ import Testing
         for sequence in 1...8 as ClosedRange<UInt64> {
             let first: UInt64? = (2...4).contains(sequence) ? 2 : (5...6).contains(sequence) ? 5 : nil
             let record = Record(key: x, version: Version(ballot: ballot, sequence: sequence), value: [1])
-            log.tell(
+            log.appendChosen(
                 ChosenChange(key: x, record: record, transaction: first.map { Version(ballot: ballot, sequence: $0) }))
         }
         for limit in 1...8 {
@@ -228,10 +228,10 @@ import Testing
             let store = try #require(script.stores[NodeID(1)])
             defer { script.machines[NodeID(1)] = machine }
             guard
-                case .told(let told, let upTo) = machine.changes(
+                case .reported(let reported, let upTo) = machine.changes(
                     after: version, limit: 1, now: script.now, store: store)
             else { throw CancellationError() }
-            return (told.map(\.key), upTo)
+            return (reported.map(\.key), upTo)
         }
         let (_, position) = try changes(after: nil)
         script.loses = { $0.proposes(y) }
@@ -239,8 +239,8 @@ import Testing
         #expect(try changes(after: position).0 == [])
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)
-        let (told, upTo) = try changes(after: position)
-        #expect(told == [x, y, z])
+        let (reported, upTo) = try changes(after: position)
+        #expect(reported == [x, y, z])
         #expect(try changes(after: upTo).0 == [])
     }
 }

@@ -22,7 +22,7 @@ import Testing
 
     /// The watched keys in the response, and its end; `nil` if changes were lost.
     private func keys(of prefix: [UInt8] = prefix, after version: Version?) throws -> ([String], upTo: Version)? {
-        guard case .told(let changes, let upTo) = try changes(of: prefix, after: version) else { return nil }
+        guard case .reported(let changes, let upTo) = try changes(of: prefix, after: version) else { return nil }
         return (changes.filter { $0.key.hasPrefix(prefix) }.map(\.key.description), upTo)
     }
 
@@ -71,7 +71,7 @@ import Testing
             let value = [UInt8](repeating: 1, count: random.chance(0.02) ? random.pick([20_000, 300_000]) : 1)
             let version = Version(ballot: .zero, sequence: sequence)
             all.append(ChosenChange(key: key, record: Record(key: key, version: version, value: value)))
-            log.tell(all.last)
+            log.appendChosen(all.last)
             let position = Version(ballot: .zero, sequence: sequence - random.below(min(sequence, 300)))
             guard position < log.floor, random.chance(0.2) else { continue }
             let prefix: [UInt8] = random.pick([[1], [1, 1], [2, 2]])

@@ -23,10 +23,10 @@ import Testing
         var log = ChangeLog(ballot: Self.ballot, next: 4, proposed: 6, now: 0)
         for sequence in 4...6 as ClosedRange<UInt64> {
             #expect(log.isSilent)
-            log.tell(Self.change(sequence))
+            log.appendChosen(Self.change(sequence))
         }
         #expect(!log.isSilent)
-        log.tell(Self.change(7))
+        log.appendChosen(Self.change(7))
         // A new watcher begins after the sixth change.
         #expect(log.changes(after: Self.version(6), limit: 10).changes.map(\.record.version) == [Self.version(7)])
     }
@@ -38,18 +38,18 @@ import Testing
         var recent = RecentChanges(capacity: 8, newest: .zero)
         recent.record(key, from: nil, to: Self.version(1))
         recent.record(key, from: Self.version(1), to: Self.version(5))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasSteppedBack) == [false])
+        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [false])
         // Nothing is recorded when the record is corrupted.
         recent.record(key, from: .zero, to: Self.version(1))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasSteppedBack) == [true])
+        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [true])
         recent.record(key, from: Self.version(1), to: Self.version(6))
-        #expect(recent.changed(after: Self.version(2)).map(\.hasSteppedBack) == [true], "5 was never there for anybody")
-        #expect(recent.changed(after: Self.version(5)).map(\.hasSteppedBack) == [false])
+        #expect(recent.changed(after: Self.version(2)).map(\.hasDecreased) == [true], "5 was never there for anybody")
+        #expect(recent.changed(after: Self.version(5)).map(\.hasDecreased) == [false])
     }
 
     @Test func aPageSaysWhetherMoreFollow() {
         var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
-        for sequence in 1...5 as ClosedRange<UInt64> { log.tell(Self.change(sequence)) }
+        for sequence in 1...5 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence)) }
         let page = log.changes(after: Self.version(1), limit: 2)
         #expect(page.changes.map(\.record.version.sequence) == [2, 3] && !page.areAll)
         let rest = log.changes(after: Self.version(3), limit: 2)
@@ -59,7 +59,7 @@ import Testing
 
     @Test(arguments: [1, 4_000]) func theLogIsBoundedAndKnowsWhereItBegins(bytes: Int) {
         var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
-        for sequence in 1...5_000 as ClosedRange<UInt64> { log.tell(Self.change(sequence, bytes: bytes)) }
+        for sequence in 1...5_000 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence, bytes: bytes)) }
         let kept = log.changes(after: log.floor, limit: .max).changes
         #expect(kept.count <= ChangeLog.maximumEntries && kept.count * bytes <= ChangeLog.maximumBytes)
         #expect(kept.count >= min(ChangeLog.maximumEntries, ChangeLog.maximumBytes / (bytes + 8)) / 2)
@@ -69,9 +69,9 @@ import Testing
 
     @Test func aLongValueIsKeptAsLongAsItIsTheNewest() {
         var log = ChangeLog(ballot: Self.ballot, next: 1, proposed: 0, now: 0)
-        log.tell(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
+        log.appendChosen(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
         #expect(log.changes(after: .zero, limit: 9).changes.count == 1)
-        log.tell(Self.change(2))
+        log.appendChosen(Self.change(2))
         #expect(log.floor == Self.version(1))
     }
 
@@ -143,13 +143,13 @@ import Testing
     private func begin(_ script: Script) throws -> Version {
         script.elect()
         var position: Version?
-        if case .told(_, let upTo) = try changes(script, after: nil) { position = upTo }
+        if case .reported(_, let upTo) = try changes(script, after: nil) { position = upTo }
         return try #require(position, "the leader does not tell")
     }
 
     private static func values(_ changes: Changes) -> [String]? {
-        guard case .told(let told, _) = changes else { return nil }
-        return told.map { $0.record.value.map { String(decoding: $0, as: UTF8.self) } ?? "deleted" }
+        guard case .reported(let reported, _) = changes else { return nil }
+        return reported.map { $0.record.value.map { String(decoding: $0, as: UTF8.self) } ?? "deleted" }
     }
 
     private let x = Key(unchecked: Array("x".utf8))

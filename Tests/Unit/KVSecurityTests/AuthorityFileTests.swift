@@ -17,7 +17,7 @@ import Testing
         let path = "\(directory.path)/first/ca.crt"
         let file = try AuthorityFile(path: path)
         func expectTrust(in index: Int, sourceLocation: SourceLocation = #_sourceLocation) throws {
-            let trust = file.trust(isUrgent: true)
+            let trust = file.trust(forceCheck: true)
             let roots = NIOSSLTrustRoots.certificates(try NIOSSLCertificate.fromPEMBytes(Array(texts[index].utf8)))
             #expect(
                 trust.generation == index && trust.configuration.trustRoots == roots, sourceLocation: sourceLocation)

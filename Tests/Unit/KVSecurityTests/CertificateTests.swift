@@ -41,7 +41,7 @@ import Testing
         usage: String = "serverAuth, clientAuth", isSelfSigned: Bool = false
     ) throws {
         let start = Int(Date().timeIntervalSince1970) + offset
-        let order = OpenSSL.Order(
+        let order = OpenSSL.CertificateSpec(
             subject: ["CN = worker1"],
             extensions: [
                 "extendedKeyUsage = \(usage)", "subjectAltName = URI:\(ClusterCertificates.identity(process))",

@@ -20,7 +20,7 @@ import Testing
 
     private func start() throws -> AccessControl {
         let access = try AccessControl(path: directory.tokens)
-        try access.keepClusterTokens(inDataDirectory: directory.path)
+        try access.loadClusterTokens(inDataDirectory: directory.path)
         return access
     }
 

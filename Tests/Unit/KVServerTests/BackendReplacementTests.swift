@@ -39,9 +39,9 @@ import Testing
         } obstacle: {
             asked += 1
             return asked <= responses.count ? responses[asked - 1] : nil
-        } tell: {
+        } reportObstacle: {
             told.append($0)
-        } pause: {
+        } sleepBetweenPolls: {
             now += .seconds(1)
             if asked > 100 { throw CancellationError() }
         }

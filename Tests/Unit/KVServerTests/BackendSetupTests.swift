@@ -165,7 +165,7 @@ import Testing
 
     /// Like a plugin, this backend does not declare which files are its own.
     private var opaque: [BackendFactory] {
-        BackendRegistry.standard.map { $0.type == "sqlite" ? $0.owning(.unknown) : $0 }
+        BackendRegistry.standard.map { $0.type == "sqlite" ? $0.withFiles(.unknown) : $0 }
     }
 
     @Test func `a file that is noticed only before the second copy leaves a directory that opens`() async throws {
@@ -202,7 +202,7 @@ import Testing
     @Test func `the data directory never holds a part of the records`() async throws {
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite"), fill)
-        let path = DataDirectory.place(of: directory.path)
+        let path = DataDirectory.canonicalPath(of: directory.path)
         let counts = Mutex<[UInt64]>([])
         let counting = BackendRegistry.standard.map { factory in
             factory.opening { context throws(StorageError) in

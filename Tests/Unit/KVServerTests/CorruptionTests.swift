@@ -29,7 +29,7 @@ private func directory(_ name: String) -> String {
 }
 
 private func monitored(in path: String) throws -> MonitoredBackend {
-    try MonitoredBackend(CorruptBackend(), marker: CorruptionMarker(dataDirectory: path), finding: nil)
+    try MonitoredBackend(CorruptBackend(), marker: CorruptionMarker(dataDirectory: path), corruptionReason: nil)
 }
 
 @Suite struct CorruptionTests {
@@ -37,13 +37,13 @@ private func monitored(in path: String) throws -> MonitoredBackend {
         let (backend, key) = (try monitored(in: directory(UUID().uuidString)), try Key("key"))
         #expect(throws: StorageError.self) { try backend.read(PartitionID(0), key) }
         #expect(throws: StorageError.self) { try backend.statistics() }
-        #expect(backend.finding == nil)
+        #expect(backend.corruptionReason == nil)
         for after in [nil, key] {
             #expect(throws: StorageError.self) {
                 try backend.scan(ScanRequest(partition: PartitionID(0), after: after, limit: 1))
             }
         }
-        #expect(backend.finding == "damaged: page")
+        #expect(backend.corruptionReason == "damaged: page")
     }
 
     @Test func `crashes during writes are counted, and do not repeat forever`() async throws {
@@ -80,6 +80,6 @@ private func monitored(in path: String) throws -> MonitoredBackend {
             }
         }
         #expect(kept.sorted() == ["4", "5", "6"])
-        #expect(try DataDirectory.occupant(of: other) == "file")
+        #expect(try DataDirectory.storedBackendType(of: other) == "file")
     }
 }

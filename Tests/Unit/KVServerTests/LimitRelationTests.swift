@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test func `only the default disk reserve shrinks with the volume`() {
-        let standard = DiskReserve.standardBytes
+        let standard = DiskReserve.defaultBytes
         let volumes: [UInt64] = [0, 256 << 20, 1 << 30, 1 << 40]
         #expect(volumes.map { Reserves.disk(configured: standard, volume: $0) >> 20 } == [128, 32, 128, 128])
         #expect(Reserves.disk(configured: 100 << 20, volume: 256 << 20) == 100 << 20)

@@ -6,12 +6,12 @@ import Testing
 @testable import KVServer
 
 @Suite struct ResourceBudgetTests {
-    private func budget(isGuest: Bool, memoryBytes: Int? = nil) -> ResourceBudget {
-        ResourceBudget(.controller, memoryBytes: memoryBytes, isGuest: isGuest, machine: (1 << 30, 1_024))
+    private func budget(sharesProcess: Bool, memoryBytes: Int? = nil) -> ResourceBudget {
+        ResourceBudget(.controller, memoryBytes: memoryBytes, sharesProcess: sharesProcess, machine: (1 << 30, 1_024))
     }
 
     @Test func `a guest plans with a part of the machine`() {
-        let (owner, guest) = (budget(isGuest: false), budget(isGuest: true))
+        let (owner, guest) = (budget(sharesProcess: false), budget(sharesProcess: true))
         #expect([owner.memory.totalBytes, owner.connections, owner.redisConnections] == [512 << 20, 512, 256])
         #expect([guest.memory.totalBytes, guest.connections, guest.redisConnections] == [128 << 20, 256, 128])
     }
@@ -20,7 +20,7 @@ import Testing
         (16 << 30, 65_536, 32_768), (16 << 30, 16_384, 12_800), (1 << 30, 65_536, 4_096), (16 << 30, 1_024, 128),
     ])
     func `watches fit the machine and leave most connections to other requests`(bytes: Int, files: Int, expected: Int) {
-        let budget = ResourceBudget(.controller, memoryBytes: nil, isGuest: false, machine: (bytes, files))
+        let budget = ResourceBudget(.controller, memoryBytes: nil, sharesProcess: false, machine: (bytes, files))
         let watches = budget.watches(configured: 32_768)
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let connections = budget.httpLimits(keepAlive: .zero, watches: watches, logger: logger).maximumConnections
@@ -29,6 +29,6 @@ import Testing
     }
 
     @Test func `configured memory is not divided`() {
-        #expect(budget(isGuest: true, memoryBytes: 700 << 20).memory.totalBytes == 700 << 20)
+        #expect(budget(sharesProcess: true, memoryBytes: 700 << 20).memory.totalBytes == 700 << 20)
     }
 }

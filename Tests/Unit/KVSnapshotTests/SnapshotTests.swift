@@ -61,7 +61,7 @@ import Testing
 
     @Test func aSnapshotThatEndsAnywhereBeforeItsEndIsRefused() throws {
         let (bytes, _) = try write(make(12))
-        for length in 0..<bytes.count { #expect(code(Array(bytes[..<length])) == .cutOff, "after \(length) bytes") }
+        for length in 0..<bytes.count { #expect(code(Array(bytes[..<length])) == .truncated, "after \(length) bytes") }
         #expect(code(bytes + [0]) == .corrupt)
     }
 
@@ -110,7 +110,7 @@ import Testing
 
     @Test func otherFilesAreNoSnapshots() throws {
         #expect(code(Array("SQLite format 3\0 and more".utf8)) == .foreign)
-        #expect(code([]) == .cutOff)
+        #expect(code([]) == .truncated)
         var (bytes, _) = try write([])
         bytes.replaceSubrange(9..<13, with: [0xFF, 0xFF, 0xFF, 0x7F])
         #expect(code(bytes) == .corrupt)

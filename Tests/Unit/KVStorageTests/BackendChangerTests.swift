@@ -145,7 +145,7 @@ private final class World: @unchecked Sendable {
             case .copied: try backend.reopenCopy { stores.open(path) }
             case .verified:
                 let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
-                    try directory.switchPlace(toBackend: "new")
+                    try directory.switchLocation(toBackend: "new")
                 }
                 if previous != nil { return }
             default: try backend.withCopy { copy throws(StorageError) in try copy.step() }
@@ -178,7 +178,7 @@ private final class World: @unchecked Sendable {
         let isComplete =
             found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty }
             && found.unclaimedMetadata == wanted.metadata
-        return (try DataDirectory.occupant(of: place.path), isComplete)
+        return (try DataDirectory.storedBackendType(of: place.path), isComplete)
     }
 }
 
@@ -231,7 +231,7 @@ private final class World: @unchecked Sendable {
     @Test(arguments: Fault.allCases, [false, true])
     func `a faulty copy is deleted instead of its source, and the retry succeeds`(fault: Fault, isSecond: Bool) throws {
         let world = try World()
-        let faulty = isSecond ? [world.directory.returningPath, world.place.path] : [world.directory.stagingPath]
+        let faulty = isSecond ? [world.directory.secondCopyPath, world.place.path] : [world.directory.stagingPath]
         world.stores.filter.withLock { filter in
             filter = { path, batch throws(StorageError) in
                 guard faulty.contains(path) else { return batch }
@@ -289,7 +289,7 @@ private final class World: @unchecked Sendable {
         world.changer.finishNow()
         #expect(world.changer.change?.error?.contains("do not match their digest") == true)
         #expect(world.stores.paths == [world.place.path])
-        #expect(try DataDirectory.occupant(of: world.place.path) == "old")
+        #expect(try DataDirectory.storedBackendType(of: world.place.path) == "old")
     }
 
     @Test func `a copy is verified again when the seed of the digests changes`() throws {
@@ -390,7 +390,7 @@ private final class World: @unchecked Sendable {
                 #expect(image.names[path] == .directory)
                 #expect(found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty })
                 #expect(found.unclaimedMetadata == wanted.metadata)
-                places.insert("\(directories[0].currentMark.type) \(path)")
+                places.insert("\(directories[0].currentMarker.type) \(path)")
             }
         }
         #expect(places.count == 3, "before, between and after the two copies")
@@ -399,7 +399,7 @@ private final class World: @unchecked Sendable {
     @Test func `a compaction runs once for each request, and keeps a level that was raised`() throws {
         let world = try World()
         world.changer.finishNow()
-        try world.directory.replaceMark {
+        try world.directory.replaceMarker {
             $0.level = 8
         } write: { bytes, path throws(StorageError) in
             try FileReplacement.write(bytes, to: path)

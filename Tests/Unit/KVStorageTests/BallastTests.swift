@@ -37,7 +37,7 @@ import Testing
         #expect(blocks * 512 >= 8 << 20)
         #expect(!directory.ballast.isShort)
         var given = 0
-        while directory.ballast.give() { given += 1 }
+        while directory.ballast.freeSome() { given += 1 }
         #expect(given == 8 && directory.ballast.isShort)
         #expect(try files().isEmpty)
         directory.ballast.fill()
@@ -53,9 +53,9 @@ import Testing
         directory.ballast.fill()
         #expect(try pieces(disk) == count)
         // Values get at most half of the ballast, and deletes get all of it.
-        while directory.ballast.give(keepingHalf: true) {}
+        while directory.ballast.freeSome(keepingHalf: true) {}
         #expect(try pieces(disk) == count / 2)
-        while directory.ballast.give() {}
+        while directory.ballast.freeSome() {}
         #expect(try pieces(disk) == 0)
     }
 
@@ -64,7 +64,7 @@ import Testing
         disk.state.withLock { $0.space = Self.spacious }
         let directory = try directory(disk)
         directory.ballast.fill()
-        #expect(directory.ballast.give())
+        #expect(directory.ballast.freeSome())
         for space in [
             DiskSpace(total: 1 << 40, bytes: 9 << 20, files: 1 << 20),
             DiskSpace(total: 1 << 40, bytes: 1 << 40, files: 9),
@@ -235,12 +235,12 @@ import Testing
         disk.state.withLock { $0.space = Self.spacious }
         let ballast = try directory(disk).ballast
         ballast.fill()
-        while ballast.give(keepingHalf: true) {}
+        while ballast.freeSome(keepingHalf: true) {}
         disk.state.withLock { $0.space.bytes = 0 }
         ballast.fill(reusable: 16 << 20)
-        #expect(!ballast.isShort && !ballast.isHalved)
-        #expect(!ballast.give(keepingHalf: true))
-        #expect(ballast.isShort && ballast.isHalved)
+        #expect(!ballast.isShort && !ballast.isHalfUsed)
+        #expect(!ballast.freeSome(keepingHalf: true))
+        #expect(ballast.isShort && ballast.isHalfUsed)
     }
 
     @Test func `a shortage outlives the process`() throws {
@@ -248,16 +248,16 @@ import Testing
         disk.state.withLock { $0.space = Self.spacious }
         let first = try directory(disk)
         first.ballast.fill()
-        while first.ballast.give(keepingHalf: true) {}
+        while first.ballast.freeSome(keepingHalf: true) {}
         first.release()
         disk.state.withLock { $0.space.bytes = 0 }
         let second = try directory(disk)
-        #expect(second.ballast.isShort && second.ballast.isHalved)
+        #expect(second.ballast.isShort && second.ballast.isHalfUsed)
         #expect(first.ballast.usedBytes == 4 << 20 && second.ballast.usedBytes == 4 << 20)
         second.release()
         disk.state.withLock { $0.space.bytes = 1 << 40 }
         let third = try directory(disk)
-        #expect(!third.ballast.isShort && !third.ballast.isHalved)
+        #expect(!third.ballast.isShort && !third.ballast.isHalfUsed)
         #expect(third.ballast.usedBytes == 0)
         #expect(try pieces(disk) == 32)
     }

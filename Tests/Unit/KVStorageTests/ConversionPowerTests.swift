@@ -38,7 +38,7 @@ import Testing
                 let value = number % 7 == 0 ? nil : "value \(number)"
                 try storage.write(key.partition(of: Self.partitions), key, UInt64(number + 1), value)
             }
-            storage.saveNode("note", Array("who I am".utf8))
+            storage.saveNodeMetadata("note", Array("who I am".utf8))
             storage.commit()
         }
     }

@@ -90,7 +90,7 @@ struct CrashChecker {
                 versionCache: VersionCache(partitions: partitions, places: 1 << 10)
             ) { events.append($0) }
             storage.raisedLevel = ClusterLevel.newest
-            #expect(storage.changedPartitions.isEmpty, "a crash is not corruption")
+            #expect(storage.inconsistentPartitions.isEmpty, "a crash is not corruption")
             storage.tick(nowMilliseconds: 1)
             return storage
         } catch {

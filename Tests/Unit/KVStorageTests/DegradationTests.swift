@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct DegradationTests {
     private func hang(_ degradation: inout Degradation, at now: UInt64, for time: Duration?) {
-        degradation.detectHang(nowMilliseconds: now, longestBatch: .seconds(5)) { time }
+        degradation.detectHang(nowMilliseconds: now, batchTimeout: .seconds(5)) { time }
     }
 
     @Test func `each reason hides the less urgent ones until it ends`() {

@@ -17,7 +17,7 @@ import Testing
     @Test("a directory may be a link or lie behind one", arguments: ["link", "link/worker1", "link/a/b"])
     func links(name: String) throws {
         let place = try TestDirectory(isCreated: false)
-        let real = DataDirectory.place(of: place.path)
+        let real = DataDirectory.canonicalPath(of: place.path)
         try makeDirectory("\(place.path)/disk")
         try files.createSymbolicLink(atPath: "\(place.path)/link", withDestinationPath: "disk")
         let path = "\(place.path)/\(name)"
@@ -25,12 +25,12 @@ import Testing
         #expect(first.path == real + "/disk" + name.dropFirst("link".count))
         #expect(first.isNew)
         first.release()
-        #expect(try DataDirectory.occupant(of: path) == "fake")
+        #expect(try DataDirectory.storedBackendType(of: path) == "fake")
         let second = try DataDirectory(path: path, backendType: "fake")
         #expect(second.identity == first.identity && !second.isNew)
         second.release()
         let old = try DataDirectory.setAside(path)
-        #expect(try DataDirectory.occupant(of: old) == "fake")
+        #expect(try DataDirectory.storedBackendType(of: old) == "fake")
     }
 
     @Test("a link whose disk is not mounted makes no new directory", arguments: ["link", "link/worker1"])
@@ -56,10 +56,10 @@ import Testing
     }
 
     @Test func `a path is absolute, whether the directory is there or not`() throws {
-        let here = DataDirectory.place(of: ".")
+        let here = DataDirectory.canonicalPath(of: ".")
         #expect(here.hasPrefix("/") && !here.hasSuffix("/"))
-        #expect(DataDirectory.place(of: "no/such/folder/") == "\(here)/no/such/folder")
-        #expect(DataDirectory.place(of: "/no-such-folder") == "/no-such-folder")
-        #expect(DataDirectory.place(of: "/") == "/")
+        #expect(DataDirectory.canonicalPath(of: "no/such/folder/") == "\(here)/no/such/folder")
+        #expect(DataDirectory.canonicalPath(of: "/no-such-folder") == "/no-such-folder")
+        #expect(DataDirectory.canonicalPath(of: "/") == "/")
     }
 }

@@ -36,13 +36,13 @@ import Testing
     }
 
     @Test func `a conversion is handed over once`() throws {
-        let note = ConversionNote(identity: 7, position: 1, sourceType: "old", targetType: "new", partitions: 4)
+        let note = ConversionMarker(identity: 7, position: 1, sourceType: "old", targetType: "new", partitions: 4)
         let disk = SimulatedDisk()
         try DataDirectory(path: "/old", backendType: "old", disk: disk, newIdentity: 7).release()
         try DataDirectory.beginConversion(into: "/new", note: note, disk).lock.release()
         let start = disk.state.withLock { $0.image }
         func handOver(_ disk: SimulatedDisk) throws {
-            guard try DataDirectory.conversionNote(in: "/new", disk) != nil else { return }
+            guard try DataDirectory.conversionMarker(in: "/new", disk) != nil else { return }
             try DataDirectory.finishConversion(from: "/old", to: "/new", type: "new", identity: 7, level: 5, disk)
         }
         var calls = 0
@@ -52,7 +52,7 @@ import Testing
                 let (old, new) = (opens("/old", "old", image), opens("/new", "new", image))
                 #expect(!old || !new, "both open after \(calls) calls")
                 if !old, !new {
-                    let note = try DataDirectory.conversionNote(in: "/new", SimulatedDisk(image))
+                    let note = try DataDirectory.conversionMarker(in: "/new", SimulatedDisk(image))
                     #expect(note != nil, "nothing can be taken up after \(calls) calls")
                 }
                 (before, between, after) = (

@@ -24,17 +24,17 @@ import Testing
     }
 
     @Test func `what was rested between batches is not rested again afterwards`() {
-        #expect(FlushPacing.rest(afterFlushOf: 100, rested: 0) == 800)
-        #expect(FlushPacing.rest(afterFlushOf: 500, rested: 400) == 400)
-        #expect(FlushPacing.rest(afterFlushOf: 1_000, rested: 900) == 0)
-        #expect(FlushPacing.rest(afterFlushOf: 60_000, rested: 1_000) == 3_000)
+        #expect(FlushPacing.rest(afterFlushOf: 100, pausedMilliseconds: 0) == 800)
+        #expect(FlushPacing.rest(afterFlushOf: 500, pausedMilliseconds: 400) == 400)
+        #expect(FlushPacing.rest(afterFlushOf: 1_000, pausedMilliseconds: 900) == 0)
+        #expect(FlushPacing.rest(afterFlushOf: 60_000, pausedMilliseconds: 1_000) == 3_000)
         // Two clocks need not agree.
-        #expect(FlushPacing.rest(afterFlushOf: 10, rested: 11) == 0)
+        #expect(FlushPacing.rest(afterFlushOf: 10, pausedMilliseconds: 11) == 0)
     }
 
     /// Flushes 30 records whose first batch, of seven, takes 20 ms or more, while changes of the given urgency wait
     /// behind them. Returns how long the flusher rested, and the number of puts in each batch.
-    private func flush(_ urgency: FlushPacing.Urgency) throws -> (rested: UInt64, puts: [Int]) {
+    private func flush(_ urgency: FlushPacing.Urgency) throws -> (pausedMilliseconds: UInt64, puts: [Int]) {
         let backend = FakeBackend()
         backend.isHeld.update { $0 = true }
         let isDone = Monitor(false)
@@ -52,31 +52,31 @@ import Testing
                 checkpoint: StorageCheckpoint(
                     position: 30, directory: 1, seed: 1, partitions: StorageFixture.partitions),
                 limits: FlushJob.Limits(operations: 7, bytes: 1 << 20)))
-        flusher.hurry(urgency)
+        flusher.raiseUrgency(urgency)
         backend.hasBatch.wait { $0 ? () : nil }
         _ = backend.isHeld.wait(milliseconds: 20) { _ in nil as Void? }
         backend.isHeld.update { $0 = false }
         isDone.wait { $0 ? () : nil }
-        let rested = flusher.rested
+        let pausedMilliseconds = flusher.pausedMilliseconds
         _ = try flusher.finish(abandoning: false)
-        return (rested, backend.putsByBatch)
+        return (pausedMilliseconds, backend.putsByBatch)
     }
 
     @Test func `between its batches a flush leaves the disk to the journal`() throws {
         let found = try flush(.none)
-        #expect(found.rested >= 8 * 19)
+        #expect(found.pausedMilliseconds >= 8 * 19)
         #expect(found.puts == [7, 7, 7, 7, 2])
     }
 
     @Test func `a flush behind which much waits does not rest`() throws {
         let found = try flush(.high)
-        #expect(found.rested == 0)
+        #expect(found.pausedMilliseconds == 0)
         #expect(found.puts == [7, 7, 7, 7, 2])
     }
 
     @Test func `the most urgent flush takes more at a time`() throws {
         let found = try flush(.highest)
-        #expect(found.rested == 0)
+        #expect(found.pausedMilliseconds == 0)
         #expect(found.puts == [7, 23])
     }
 
@@ -102,7 +102,7 @@ import Testing
         _ = backend.isHeld.wait(milliseconds: 20) { _ in nil as Void? }
         backend.isHeld.update { $0 = false }
         fixture.wait { !$0.view.isFlushing }
-        #expect(storage.flusher.rested == 0)
+        #expect(storage.flusher.pausedMilliseconds == 0)
         try storage.stop()
     }
 

@@ -27,7 +27,7 @@ import Testing
         schedule.tick(nowMilliseconds: 1_000, appended: 0)
         schedule.beginFlush()
         schedule.tick(nowMilliseconds: 1_130, appended: 0)
-        schedule.finishFlush(rested: 30)
+        schedule.finishFlush(pausedMilliseconds: 30)
         // 100 ms of work earn 800 ms of rest, of which 30 ms are spent.
         #expect(first(from: 1_130, &schedule) { $0.isDue } == 1_900)
     }
@@ -48,7 +48,7 @@ import Testing
         let start = (1_000..<10_000 as Range<UInt64>).first { now in
             schedule.tick(
                 nowMilliseconds: now, appended: 70_001 + UInt64(Double(min(now, end) - 1_000) * perMillisecond))
-            return schedule.isDue && !schedule.isGathering
+            return schedule.isDue && !schedule.isAccumulating
         }
         #expect(start == expected)
     }
@@ -57,7 +57,7 @@ import Testing
         var schedule = FlushSchedule(flushDelayMilliseconds: 50)
         schedule.tick(nowMilliseconds: 5_000, appended: 0)
         schedule.beginFlush()
-        #expect(first(from: 5_000, &schedule) { $0.mayTakeBack } == 6_000)
+        #expect(first(from: 5_000, &schedule) { $0.mayMergeFlush } == 6_000)
     }
 
     @Test func `the backend is measured once a second, and time never goes back`() {

@@ -15,7 +15,7 @@ import Testing
         #expect(code { try DataDirectory.setAside(world.old.path) } == .foreign)
         #expect(world.listing(world.old.path) == before)
         // Nor is the move continued if a release without this check began it.
-        try world.write(".kv-old-old", DataDirectory.asideName, in: world.old.path)
+        try world.write(".kv-old-old", DataDirectory.setAsideMarkerName, in: world.old.path)
         #expect(code { try DataDirectory.setAside(world.old.path) } == .foreign)
         #expect(!opens(world.old.path, "other"))
         #expect(!world.listing(world.old.path).contains { $0.hasPrefix(".kv-old") })

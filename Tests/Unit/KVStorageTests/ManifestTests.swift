@@ -48,7 +48,7 @@ import Testing
         flushPartly(fixture.storage, backend)
         fixture.crash()
         let again = try StorageFixture(place, backend: backend.reopened())
-        #expect(again.storage.digest(of: partition) == expected && again.storage.changedPartitions.isEmpty)
+        #expect(again.storage.digest(of: partition) == expected && again.storage.inconsistentPartitions.isEmpty)
         try again.storage.stop()
     }
 
@@ -85,7 +85,7 @@ import Testing
             $0.content.metadata[.partition(partition)] = old.metadata[.partition(partition)]
         }
         let again = try StorageFixture(place, backend: reopened)
-        #expect(again.storage.changedPartitions == [partition])
+        #expect(again.storage.inconsistentPartitions == [partition])
         try again.storage.stop()
     }
 

@@ -32,7 +32,7 @@ import Testing
             promised: Ballot(counter: 9, node: NodeID(2)), purgeEpoch: 3)
         for number in 0..<50 { try fixture.storage.write(partition, try key("k\(number)"), 1, "v") }
         fixture.storage.save(partition, state)
-        fixture.storage.saveNode("identity", [1, 2, 3])
+        fixture.storage.saveNodeMetadata("identity", [1, 2, 3])
         try fixture.storage.stop()
         #expect(backend.state.withLock { $0.content.records[partition]?.count } == 50)
 
@@ -279,7 +279,7 @@ import Testing
         }
         let elsewhere = try TestDirectory(isCreated: false)
         let other = try StorageFixture(elsewhere, backend: FakeBackend())
-        other.storage.saveNode("a", [1])
+        other.storage.saveNodeMetadata("a", [1])
         try other.storage.stop()
         #expect { try StorageFixture(place, backend: other.backend.reopened()) } throws: {
             ($0 as? StorageError)?.code == .foreign

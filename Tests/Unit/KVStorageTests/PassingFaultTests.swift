@@ -34,7 +34,7 @@ import Testing
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend)
         let storage = fixture.storage
-        storage.longestBatch = .zero
+        storage.batchTimeout = .zero
         backend.isHeld.update { $0 = true }
         try storage.write(partition, try Key("a"), 1, "v")
         var now: UInt64 = 1

@@ -37,7 +37,7 @@ import Testing
     private func checkUnfinished(_ path: String) throws {
         let files = FileManager.default
         let isUnfinished = try DataDirectory.isBeingSetAside(path)
-        #expect(isUnfinished == files.fileExists(atPath: "\(path)/.kv/\(DataDirectory.asideName)"))
+        #expect(isUnfinished == files.fileExists(atPath: "\(path)/.kv/\(DataDirectory.setAsideMarkerName)"))
         guard isUnfinished else { return }
         let before = try files.subpathsOfDirectory(atPath: path).sorted()
         let world = try ConversionWorld()
@@ -59,28 +59,28 @@ import Testing
     @Test func `a directory's data goes aside and another backend begins in its place`() throws {
         let place = try TestDirectory(isCreated: false)
         let identity = try makeDirectory(place.path)
-        #expect(try DataDirectory.occupant(of: place.path) == "lmdb")
+        #expect(try DataDirectory.storedBackendType(of: place.path) == "lmdb")
         #expect(try DataDirectory.setAside(place.path) == place.path + "/.kv-old-lmdb")
-        #expect(try DataDirectory.occupant(of: place.path) == nil)
+        #expect(try DataDirectory.storedBackendType(of: place.path) == nil)
         try checkMoved(place, identity: identity)
-        #expect(try DataDirectory.occupant(of: place.path) == "sqlite")
+        #expect(try DataDirectory.storedBackendType(of: place.path) == "sqlite")
     }
 
     @Test func `a claim keeps others out and is refused where data went or lives`() throws {
         let place = try TestDirectory(isCreated: false)
         _ = try makeDirectory(place.path)
-        let claim = try DataDirectory.claim(place.path)
+        let exclusiveLock = try DataDirectory.exclusiveLock(place.path)
         #expect(code { try DataDirectory.setAside(place.path) } == .inUse)
-        #expect(code { _ = try DataDirectory.claim(place.path) } == .inUse)
-        claim.release()
+        #expect(code { _ = try DataDirectory.exclusiveLock(place.path) } == .inUse)
+        exclusiveLock.release()
         let directory = try DataDirectory(path: place.path, backendType: "lmdb")
-        #expect(code { _ = try DataDirectory.claim(place.path) } == .inUse)
+        #expect(code { _ = try DataDirectory.exclusiveLock(place.path) } == .inUse)
         directory.release()
 
         let world = try ConversionWorld()
         try world.convert()
-        #expect(code { _ = try DataDirectory.claim(world.old.path) } == .foreign)
-        #expect(code { _ = try DataDirectory.claim(world.old.path) } == .foreign, "the lock was given back")
+        #expect(code { _ = try DataDirectory.exclusiveLock(world.old.path) } == .foreign)
+        #expect(code { _ = try DataDirectory.exclusiveLock(world.old.path) } == .foreign, "the lock was given back")
     }
 
     @Test func `wherever it is interrupted, opening the directory finishes it`() throws {
@@ -96,13 +96,15 @@ import Testing
             // The intent note is the first thing to become durable. Before that, nothing has changed.
             if try FileManager.default.contentsOfDirectory(atPath: place.path).contains("data.mdb"),
                 try !FileManager.default.contentsOfDirectory(atPath: place.path + "/.kv").contains(
-                    DataDirectory.asideName)
+                    DataDirectory.setAsideMarkerName)
             {
                 let directory = try DataDirectory(path: place.path, backendType: "lmdb")
                 #expect(directory.identity == identity, "after \(calls) calls")
                 directory.release()
             } else {
-                if try DataDirectory.occupant(of: place.path) == "lmdb" { try DataDirectory.setAside(place.path) }
+                if try DataDirectory.storedBackendType(of: place.path) == "lmdb" {
+                    try DataDirectory.setAside(place.path)
+                }
                 try checkMoved(place, identity: identity)
             }
             calls += 1
@@ -123,7 +125,7 @@ import Testing
         let directory = try DataDirectory(path: place.path, backendType: "lmdb")
         #expect { try DataDirectory.setAside(place.path) } throws: { ($0 as? StorageError)?.code == .inUse }
         directory.release()
-        #expect(try DataDirectory.occupant(of: place.path + "/nothing") == nil)
+        #expect(try DataDirectory.storedBackendType(of: place.path + "/nothing") == nil)
         for nothing in ["/nothing", "/.kv/lock"] {
             #expect(try !DataDirectory.isBeingSetAside(place.path + nothing))
         }

@@ -21,7 +21,7 @@ import Testing
                 buffer: pick(.below, .below, .below, .over, .farOver), backlog: pick(.below, .below, .over, .farOver),
                 isFlushBlocked: pick(false, false, true), space: pick(space, space, space, nil))
             // A ballast that is in use makes the disk count as full.
-            policy.takesDeletesOnly = policy.disk != .writable && pick(false, true)
+            policy.acceptsDeletesOnly = policy.disk != .writable && pick(false, true)
             var write = pick(
                 .init(.deletes, bytes: 0), .init(.notes, bytes: 200), SpacePolicy.Write(.values, bytes: 1 + size()))
             (write.isBlockedByPeers, write.fitsAllowance) = (
@@ -54,14 +54,15 @@ import Testing
         var policy = state.policy
         let capacity = policy.space?.journalReserve ?? 0
         policy.space?.reserveCapacity = capacity
-        policy.space?.takenWhileFull = capacity * (index % 4) / 3
+        policy.space?.acceptedWhileFull = capacity * (index % 4) / 3
         return policy.disk == .writable ? nil : (policy, SpacePolicy.Write(.removals, bytes: 1 << (index % 23)))
     }
 
     @Test func `a full disk accepts a removal while its reserve is unused`() {
         let unused = Self.removals.filter { policy, _ in
             policy.disk == .low && policy.buffer == .below
-                && policy.space.map { $0.journalReserve == 56 << 20 && $0.takenWhileFull + $0.unwritten == 0 } == true
+                && policy.space.map { $0.journalReserve == 56 << 20 && $0.acceptedWhileFull + $0.unwritten == 0 }
+                    == true
         }
         #expect(unused.count > 20)
         #expect(unused.allSatisfy { decide($0) == .accept })
@@ -72,7 +73,7 @@ import Testing
         #expect(accepted.count > 100)
         for (var policy, write) in accepted {
             let half = (policy.space?.reserveCapacity ?? 0) / 2
-            policy.space?.takenWhileFull += half
+            policy.space?.acceptedWhileFull += half
             policy.space?.unflushed += half
             policy.space?.unwritten += half
             #expect(policy.mayUseReserve(bytes: write.bytes))
@@ -166,7 +167,7 @@ private struct ReleasedPolicy {
     func isTooFull(_ bytes: Int) -> Bool {
         if state.buffer == .farOver || state.disk == .corrupt { return true }
         guard bytes > 0 else { return false }
-        return state.takesDeletesOnly || state.backlog == .farOver || !hasSpace(bytes)
+        return state.acceptsDeletesOnly || state.backlog == .farOver || !hasSpace(bytes)
     }
 
     private func hasSpace(_ bytes: Int) -> Bool {

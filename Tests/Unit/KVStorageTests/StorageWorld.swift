@@ -83,7 +83,7 @@ final class StorageWorld {
         case .purge(let partition, let name): try purge(partition, name)
         case .wipe(let partition): wipe(partition)
         case .save(let partition): save(partition)
-        case .node: saveNode()
+        case .node: saveNodeMetadata()
         case .commit: storage.commit()
         case .tick: storage.tick(nowMilliseconds: storage.nowMilliseconds + 1000)
         case .journal: stepJournal()
@@ -178,10 +178,10 @@ final class StorageWorld {
         append { $0.states[partition] = state }
     }
 
-    private func saveNode() {
+    private func saveNodeMetadata() {
         counter += 1
         let bytes = Array("\(counter)".utf8)
-        storage.saveNode("identity", bytes)
+        storage.saveNodeMetadata("identity", bytes)
         append { $0.node = bytes }
     }
 

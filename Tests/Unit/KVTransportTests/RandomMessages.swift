@@ -84,9 +84,9 @@ struct RandomMessages {
     mutating func message(_ index: Int) -> Message {
         let key = key()
         switch index {
-        case 0: return .preVote(membership(), polite: flag())
+        case 0: return .preVote(membership(), isForced: flag())
         case 1: return .preVoteGranted
-        case 2: return .prepare(membership(), polite: flag())
+        case 2: return .prepare(membership(), isForced: flag())
         case 3: return .promised(digest(), .absent)
         case 4: return .accept(key, record(key))
         case 5: return .accepted(sequence: word())
@@ -241,7 +241,7 @@ struct RandomMessages {
         case 13: return .outcome(.refused(.full))
         case 14:
             let reach = flag() ? self.key() : nil
-            return .list(records(), reach: reach, unable: (0..<number(below: 5)).map { _ in partition() })
+            return .list(records(), reach: reach, unavailable: (0..<number(below: 5)).map { _ in partition() })
         case 15: return .replica(.holds(record(key), isLeader: flag()))
         case 16: return .replica(.missing(isLeader: flag()))
         case 17: return .replica(.corruptRecord(isLeader: flag()))
@@ -256,7 +256,7 @@ struct RandomMessages {
             }
             return .changes(
                 changes, reached: watched(), lost: (0..<number(below: 5)).map { _ in partition() },
-                unable: (0..<number(below: 5)).map { _ in partition() })
+                unavailable: (0..<number(below: 5)).map { _ in partition() })
         }
     }
 }

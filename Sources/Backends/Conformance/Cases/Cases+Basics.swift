@@ -91,7 +91,8 @@ extension ConformanceSuite {
     /// Writes the largest batch that a node sends. Outside the long suite, a backend without atomic batches gets a
     /// small batch, because it has no reason to limit a batch's size and could take minutes.
     private static func checkLargestBatch(_ store: ConformanceStore) throws {
-        let growth: Int = store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendLoad.urgentGrowth : 1
+        let growth: Int =
+            store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendLoad.urgentBatchFactor : 1
         let records: Int = growth == 1 ? 1_000 : BackendLoad.batchOperations * growth
         _ = try writeBatch(store, records: records, bytes: BackendLoad.batchBytes * (store.suite.isLong ? growth : 1))
     }

@@ -33,8 +33,8 @@ extension ConformanceSuite {
         }
     ]
 
-    private static func compare(_ newest: [Key: Record], _ store: ConformanceStore, _ moment: String) throws {
-        for (key, record) in newest { try store.expectEqual(store.read(key), record, "\(key), \(moment)") }
-        try store.expectCount(UInt64(newest.count), "keys, \(moment)")
+    private static func compare(_ newest: [Key: Record], _ store: ConformanceStore, _ stage: String) throws {
+        for (key, record) in newest { try store.expectEqual(store.read(key), record, "\(key), \(stage)") }
+        try store.expectCount(UInt64(newest.count), "keys, \(stage)")
     }
 }

@@ -51,17 +51,17 @@ private struct TruncatedFiles {
     }
 
     func run() throws {
-        let original = try filled()
-        var cuts: [(file: String, length: Int)] = []
+        let original = try makeFilledStore()
+        var truncations: [(file: String, length: Int)] = []
         for file in FileTree.files(below: original) {
             let size = FileTree.content(file).count
             let lengths = [0, 1, size / 2, size / 4096 * 4096, size - 4096, size - 512, size - 1]
-            for length in Set(lengths).sorted() where 0..<size ~= length { cuts.append((file, length)) }
+            for length in Set(lengths).sorted() where 0..<size ~= length { truncations.append((file, length)) }
         }
         var random = SplitMix64(seed: store.seed)
         let bound = store.suite.isLong ? 2_000 : 40
-        while cuts.count > bound { cuts.remove(at: random.below(cuts.count)) }
-        for (file, length) in cuts {
+        while truncations.count > bound { truncations.remove(at: random.below(truncations.count)) }
+        for (file, length) in truncations {
             let copy = try scratch.empty("copy")
             try FileTree.copy(original, to: copy)
             let path = file.dropFirst(original.count)
@@ -75,7 +75,7 @@ private struct TruncatedFiles {
         }
     }
 
-    private func filled() throws -> String {
+    private func makeFilledStore() throws -> String {
         let directory = try scratch.empty("original")
         let context = BackendContext(
             path: directory, partitions: ConformanceSuite.partitions, options: store.suite.options)

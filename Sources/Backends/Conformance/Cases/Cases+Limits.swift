@@ -32,14 +32,14 @@ extension ConformanceSuite {
             let long = Key(unchecked: [UInt8](repeating: 120, count: Key.maximumLength + 1))
             let empty = Key(unchecked: [])
             let partition = good.partition
-            let strange = PartitionID(UInt16(ConformanceSuite.partitions))
+            let unknownPartition = PartitionID(UInt16(ConformanceSuite.partitions))
             let name = String(repeating: "n", count: 65)
             let bad: [(String, StorageOperation)] = [
                 ("a key of 481 bytes", .put(partition, long, store.record(long, [1]))),
                 ("an empty key", .put(partition, empty, store.record(empty, [1]))),
-                ("an unknown partition", .put(strange, good, store.record(good, [1]))),
-                ("a wipe of an unknown partition", .wipe(strange)),
-                ("metadata of an unknown partition", .metadata(.partition(strange), "x", [1])),
+                ("an unknown partition", .put(unknownPartition, good, store.record(good, [1]))),
+                ("a wipe of an unknown partition", .wipe(unknownPartition)),
+                ("metadata of an unknown partition", .metadata(.partition(unknownPartition), "x", [1])),
                 ("a name of 65 bytes", .metadata(.node, name, [1])),
                 ("an empty name", .metadata(.node, "", [1])),
                 ("a name with a slash", .metadata(.node, "../x", [1])),
@@ -55,11 +55,11 @@ extension ConformanceSuite {
         ConformanceCase("keys that no store can hold are absent, not errors") { store in
             let long = Key(unchecked: [UInt8](repeating: 120, count: 2000))
             try store.expectEqual(store.backend.read(PartitionID(0), long), nil, "read of an overlong key")
-            let strange = PartitionID(UInt16(ConformanceSuite.partitions))
-            try store.expectEqual(store.backend.read(strange, Key("k")), nil, "read in an unknown partition")
-            try store.expectEqual(store.keys(strange), [], "scan of an unknown partition")
+            let unknownPartition = PartitionID(UInt16(ConformanceSuite.partitions))
+            try store.expectEqual(store.backend.read(unknownPartition, Key("k")), nil, "read in an unknown partition")
+            try store.expectEqual(store.keys(unknownPartition), [], "scan of an unknown partition")
             try store.expectEqual(
-                store.backend.metadata(.partition(strange), "x"), nil, "metadata of an unknown partition")
+                store.backend.metadata(.partition(unknownPartition), "x"), nil, "metadata of an unknown partition")
         },
     ]
 }

@@ -4,14 +4,15 @@ extension ConformanceSuite {
     static let randomCases: [ConformanceCase] = [
         ConformanceCase("a random history leads to the same state as the reference") { store in
             do {
-                try play(RandomHistory(seed: store.seed, partitions: partitions), batches: 60, store)
+                try runHistory(RandomHistory(seed: store.seed, partitions: partitions), batches: 60, store)
             } catch let failure as ConformanceFailure {
                 throw ConformanceFailure("seed \(store.seed): \(failure.message)")
             }
         },
         ConformanceCase("a random history on few keys leads to the same state as the reference") { store in
             do {
-                try play(RandomHistory(seed: store.seed &+ 1, partitions: partitions, keyCount: 6), batches: 60, store)
+                try runHistory(
+                    RandomHistory(seed: store.seed &+ 1, partitions: partitions, keyCount: 6), batches: 60, store)
             } catch let failure as ConformanceFailure {
                 throw ConformanceFailure("seed \(store.seed): \(failure.message)")
             }
@@ -33,7 +34,7 @@ extension ConformanceSuite {
         },
     ]
 
-    private static func play(_ start: RandomHistory, batches: Int, _ store: ConformanceStore) throws {
+    private static func runHistory(_ start: RandomHistory, batches: Int, _ store: ConformanceStore) throws {
         var history = start
         for number in 1...batches {
             try store.backend.apply(history.nextBatch())
@@ -48,28 +49,28 @@ extension ConformanceSuite {
         }
     }
 
-    private static func compare(_ history: RandomHistory, _ store: ConformanceStore, _ moment: String) throws {
+    private static func compare(_ history: RandomHistory, _ store: ConformanceStore, _ stage: String) throws {
         for number in 0..<partitions {
             let partition = PartitionID(UInt16(number))
             let found = try store.scan(ScanRequest(partition: partition, limit: 7))
             let wanted = history.records.filter { $0.key.partition == partition }.sorted { $0.key < $1.key }
-            try store.expectEqual(found.map(\.key), wanted.map(\.key), "\(moment): keys of partition \(number)")
+            try store.expectEqual(found.map(\.key), wanted.map(\.key), "\(stage): keys of partition \(number)")
             for (entry, expected) in zip(found, wanted) {
-                try store.expectEqual(entry.record, expected.value, "\(moment): \(entry.key)")
+                try store.expectEqual(entry.record, expected.value, "\(stage): \(entry.key)")
             }
-            try compareMetadata(.partition(partition), history, store, moment)
+            try compareMetadata(.partition(partition), history, store, stage)
         }
-        try compareMetadata(.node, history, store, moment)
-        try store.expectCount(UInt64(history.records.count), "\(moment): keys")
+        try compareMetadata(.node, history, store, stage)
+        try store.expectCount(UInt64(history.records.count), "\(stage): keys")
     }
 
     private static func compareMetadata(
-        _ scope: MetadataScope, _ history: RandomHistory, _ store: ConformanceStore, _ moment: String
+        _ scope: MetadataScope, _ history: RandomHistory, _ store: ConformanceStore, _ stage: String
     ) throws {
         for number in 0..<3 {
             let name = "name_\(number)"
             let found = try store.backend.metadata(scope, name)
-            try store.expectEqual(found, history.metadata[scope]?[name], "\(moment): metadata \(name) of \(scope)")
+            try store.expectEqual(found, history.metadata[scope]?[name], "\(stage): metadata \(name) of \(scope)")
         }
     }
 }

@@ -30,12 +30,13 @@ struct CrashCheck {
         do {
             try DiskImage(model: model).write(state, to: directory)
             let context = BackendContext(path: directory, partitions: ConformanceSuite.partitions, options: options)
-            var backend = try opened(context, "cannot be opened")
+            var backend = try openStore(context, "cannot be opened")
             defer { do { try backend.close() } catch { /* The check already has its result. */  } }
             let found = try content(backend)
             let isAtomic = backend.capabilities.atomicBatches
             try compare(
-                found, promise(at: state.moment), isAtomic: isAtomic, hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty)
+                found, guarantee(at: state.moment), isAtomic: isAtomic, hasOutOfOrderLoss: !state.lostOutOfOrder.isEmpty
+            )
             try checkNextBatch(&backend, context, from: found)
         } catch let failure as ConformanceFailure {
             throw ConformanceFailure("\(describe(state))\n  \(failure.message)")
@@ -44,9 +45,9 @@ struct CrashCheck {
         }
     }
 
-    private func opened(_ context: BackendContext, _ what: String) throws -> any StorageBackend {
+    private func openStore(_ context: BackendContext, _ what: String) throws -> any StorageBackend {
         do {
-            ConformanceWorker.awaitStarts()
+            ConformanceWorker.waitForSpawningWorkers()
             return try factory.open(context)
         } catch {
             throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(what): \(error)"))
@@ -58,35 +59,35 @@ struct CrashCheck {
     }
 
     /// The state that must survive a power cut at `moment`, and the interrupted batch, parts of which may survive too.
-    private func promise(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
-        let begun = model.begun(at: moment)
-        guard let shown = model.shown(at: moment) else {
-            return (states[model.acknowledged(at: moment)], begun.map { workload.batches[$0] })
+    private func guarantee(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
+        let batchInProgress = model.batchInProgress(at: moment)
+        guard let recovered = model.recovered(at: moment) else {
+            return (states[model.acknowledged(at: moment)], batchInProgress.map { workload.batches[$0] })
         }
-        var before = workload.state(afterOperations: shown)
-        if model.acknowledged(at: moment) > workload.batches.count { before.apply(workload.secondLife) }
-        return (before, begun == nil ? nil : workload.secondLife)
+        var before = workload.state(afterOperations: recovered)
+        if model.acknowledged(at: moment) > workload.batches.count { before.apply(workload.restartBatch) }
+        return (before, batchInProgress == nil ? nil : workload.restartBatch)
     }
 
     /// Checks that the second worker, after the kill, read a state that the first worker had stored.
-    func checkShown(isAtomic: Bool) throws {
-        guard let moment = model.moments.first(where: { model.shown(at: $0) != nil }),
-            let shown = model.shown(at: moment)
+    func checkRecoveredState(isAtomic: Bool) throws {
+        guard let moment = model.moments.first(where: { model.recovered(at: $0) != nil }),
+            let recovered = model.recovered(at: moment)
         else { return }
-        let found = workload.state(afterOperations: shown)
-        try compare(found, promise(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
+        let found = workload.state(afterOperations: recovered)
+        try compare(found, guarantee(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
     /// Checks `found` against the state that must have survived and the interrupted batch.
     /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
     ///   directory were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(
-        _ found: ReferenceState, _ promise: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
+        _ found: ReferenceState, _ guarantee: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
         hasOutOfOrderLoss: Bool
     ) throws {
-        let before = promise.before
+        let before = guarantee.before
         if found == before { return }
-        guard let batch = promise.batch else {
+        guard let batch = guarantee.batch else {
             throw ConformanceFailure(Mistake.noSync.explaining(found.difference(from: before) ?? "the content differs"))
         }
         let steps = Workload.states(of: batch, after: before)
@@ -105,18 +106,18 @@ struct CrashCheck {
         _ backend: inout any StorageBackend, _ context: BackendContext, from found: ReferenceState
     ) throws {
         var expected = found
-        let batch = CrashCheck.lastBatch(keys)
+        let batch = CrashCheck.followUpBatch(keys)
         try backend.apply(batch)
         expected.apply(batch)
         try backend.close()
-        backend = try opened(context, "cannot be opened a second time")
+        backend = try openStore(context, "cannot be opened a second time")
         let again = try content(backend)
         if let difference = again.difference(from: expected) {
             throw ConformanceFailure("after the next batch and reopening: \(difference)")
         }
     }
 
-    private static func lastBatch(_ keys: [Key]) -> [StorageOperation] {
+    private static func followUpBatch(_ keys: [Key]) -> [StorageOperation] {
         let version = Version(ballot: Ballot(counter: 1 << 20, node: NodeID(9)), sequence: 1)
         return [
             .put(keys[0].partition, keys[0], Record(key: keys[0], version: version, value: [1, 2, 3])),
@@ -128,16 +129,18 @@ struct CrashCheck {
     // MARK: Failure messages
 
     private func describe(_ state: CrashState) -> String {
-        let batch = model.begun(at: state.moment).map { "during batch \($0)" }
-        let place = batch ?? "with \(model.acknowledged(at: state.moment)) batches acknowledged"
-        var lines = ["after a power cut \(place), moment \(state.moment) of \(model.trace.events.count):"]
-        let cut = state.names < model.names.count ? model.names[state.names] : Int.max
+        let batch = model.batchInProgress(at: state.moment).map { "during batch \($0)" }
+        let phase = batch ?? "with \(model.acknowledged(at: state.moment)) batches acknowledged"
+        var lines = ["after a power cut \(phase), moment \(state.moment) of \(model.trace.events.count):"]
+        let firstLostEntryChange = state.names < model.names.count ? model.names[state.names] : Int.max
         for event in max(0, state.moment - 14)..<state.moment {
-            var fate = ""
-            if state.lost.contains(event) || state.lostOutOfOrder.contains(event) { fate = "  << lost" }
-            if let tear = state.torn[event] { fate = "  << only its \(tear)" }
-            if event >= cut, !model.trace.events[event].directories.isEmpty { fate = "  << lost" }
-            lines.append("    \(event) \(model.trace.describe(event))\(fate)")
+            var annotation = ""
+            if state.lost.contains(event) || state.lostOutOfOrder.contains(event) { annotation = "  << lost" }
+            if let tear = state.torn[event] { annotation = "  << only its \(tear)" }
+            if event >= firstLostEntryChange, !model.trace.events[event].directories.isEmpty {
+                annotation = "  << lost"
+            }
+            lines.append("    \(event) \(model.trace.describe(event))\(annotation)")
         }
         let earlier = state.lost.union(state.lostOutOfOrder).filter { $0 < state.moment - 14 }.sorted().prefix(5)
         if !earlier.isEmpty {

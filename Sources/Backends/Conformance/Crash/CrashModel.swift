@@ -10,9 +10,9 @@ struct CrashModel {
     /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
     private let durableFrom: [Int]
     /// For each moment, the number of directory entry changes that are durable.
-    private let durableNameCounts: [Int]
-    /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `shown(at:)`.
-    private let progress: [(acknowledged: Int, begun: Int?, shown: Int?)]
+    private let durableEntryChangeCounts: [Int]
+    /// For each moment: the number of acknowledged batches, the batch in progress, and the value of `recovered(at:)`.
+    private let progress: [(acknowledged: Int, batchInProgress: Int?, recovered: Int?)]
 
     /// All moments of the trace. A moment is a point between events: moment n precedes event n, and the last moment
     /// follows all events.
@@ -22,12 +22,12 @@ struct CrashModel {
         self.trace = trace
         var names: [Int] = []
         var durableFrom = [Int](repeating: .max, count: trace.events.count)
-        var durableNameCounts = [0]
-        var progress: [(acknowledged: Int, begun: Int?, shown: Int?)] = [(0, nil, nil)]
+        var durableEntryChangeCounts = [0]
+        var progress: [(acknowledged: Int, batchInProgress: Int?, recovered: Int?)] = [(0, nil, nil)]
         var pending: [Int] = []
         for (index, event) in trace.events.enumerated() {
-            var firm = durableNameCounts[index]
-            var (acknowledged, begun, shown) = progress[index]
+            var durableCount = durableEntryChangeCounts[index]
+            var (acknowledged, batchInProgress, recovered) = progress[index]
             switch event {
             case .sync(let barrier, let covered):
                 pending.removeAll { earlier in
@@ -35,46 +35,48 @@ struct CrashModel {
                     durableFrom[earlier] = index
                     return true
                 }
-                if let last = names.lastIndex(where: { durableFrom[$0] <= index }) { firm = max(firm, last + 1) }
-            case .mark(.begin(let batch)): begun = batch
-            case .mark(.acknowledged(let batch)): (acknowledged, begun) = (batch + 1, nil)
-            case .mark(.shown(let operations)): (begun, shown) = (nil, operations)
+                if let last = names.lastIndex(where: { durableFrom[$0] <= index }) {
+                    durableCount = max(durableCount, last + 1)
+                }
+            case .mark(.begin(let batch)): batchInProgress = batch
+            case .mark(.acknowledged(let batch)): (acknowledged, batchInProgress) = (batch + 1, nil)
+            case .mark(.recovered(let operations)): (batchInProgress, recovered) = (nil, operations)
             case .mark: break
             default:
                 pending.append(index)
                 if event.file == nil { names.append(index) }
             }
-            durableNameCounts.append(firm)
-            progress.append((acknowledged, begun, shown))
+            durableEntryChangeCounts.append(durableCount)
+            progress.append((acknowledged, batchInProgress, recovered))
         }
         self.names = names
         self.durableFrom = durableFrom
-        self.durableNameCounts = durableNameCounts
+        self.durableEntryChangeCounts = durableEntryChangeCounts
         self.progress = progress
     }
 
     func acknowledged(at moment: Int) -> Int { progress[moment].acknowledged }
-    func begun(at moment: Int) -> Int? { progress[moment].begun }
+    func batchInProgress(at moment: Int) -> Int? { progress[moment].batchInProgress }
     /// The number of workload operations that the second worker found after a kill; `nil` until that worker has
     /// reported the number.
-    func shown(at moment: Int) -> Int? { progress[moment].shown }
+    func recovered(at moment: Int) -> Int? { progress[moment].recovered }
 
     /// The possible numbers of surviving directory entry changes: at least the durable changes, and at most all changes
     /// so far.
-    func nameCounts(at moment: Int) -> ClosedRange<Int> {
+    func entryChangeCounts(at moment: Int) -> ClosedRange<Int> {
         var low = 0
         var high = names.count
         while low < high {
             let middle = (low + high) / 2
             if names[middle] < moment { low = middle + 1 } else { high = middle }
         }
-        return min(durableNameCounts[moment], low)...low
+        return min(durableEntryChangeCounts[moment], low)...low
     }
 
     func isDurable(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
 
     /// The directory entry changes among the first `count` that a power cut can undo, grouped by directory.
-    func unsyncedNames(_ count: Int, at moment: Int) -> [Set<Int>] {
+    func unsyncedEntryChanges(_ count: Int, at moment: Int) -> [Set<Int>] {
         var directories: [DiskObject: Set<Int>] = [:]
         for index in names[..<count] where !isDurable(index, at: moment) {
             // A rename belongs to its destination directory.
@@ -96,33 +98,33 @@ struct CrashModel {
     ) -> (directories: [String], files: [(path: String, file: DiskObject)]) {
         var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
         // The entries as the process saw them, including those that never reached the disk.
-        var meant = entries
+        var visibleEntries = entries
         for index in names[..<count] {
-            let isLeft = !lostOutOfOrder.contains(index)
+            let survives = !lostOutOfOrder.contains(index)
             switch trace.events[index] {
             case .create(let directory, let name, let object, let isDirectory):
-                if isDirectory { (entries[object], meant[object]) = ([:], [:]) }
-                meant[directory]?[name] = object
-                if isLeft { entries[directory]?[name] = object }
+                if isDirectory { (entries[object], visibleEntries[object]) = ([:], [:]) }
+                visibleEntries[directory]?[name] = object
+                if survives { entries[directory]?[name] = object }
             case .link(let directory, let name, let object):
-                meant[directory]?[name] = object
-                if isLeft { entries[directory]?[name] = object }
+                visibleEntries[directory]?[name] = object
+                if survives { entries[directory]?[name] = object }
             case .rename(let from, let name, let to, let newName):
-                let object = meant[from]?.removeValue(forKey: name)
-                meant[to]?[newName] = object
-                guard isLeft else { continue }
+                let object = visibleEntries[from]?.removeValue(forKey: name)
+                visibleEntries[to]?[newName] = object
+                guard survives else { continue }
                 entries[from]?[name] = nil
                 entries[to]?[newName] = object
             case .exchange(let one, let name, let other, let otherName):
-                let (first, second) = (meant[one]?[name], meant[other]?[otherName])
-                meant[one]?[name] = second
-                meant[other]?[otherName] = first
-                guard isLeft else { continue }
+                let (first, second) = (visibleEntries[one]?[name], visibleEntries[other]?[otherName])
+                visibleEntries[one]?[name] = second
+                visibleEntries[other]?[otherName] = first
+                guard survives else { continue }
                 entries[one]?[name] = second
                 entries[other]?[otherName] = first
             case .remove(let directory, let name):
-                meant[directory]?[name] = nil
-                if isLeft { entries[directory]?[name] = nil }
+                visibleEntries[directory]?[name] = nil
+                if survives { entries[directory]?[name] = nil }
             default: break
             }
         }
@@ -131,12 +133,12 @@ struct CrashModel {
         var open: [(path: String, directory: DiskObject)] = [("", 0)]
         while let (path, directory) = open.popLast() {
             for (name, object) in (entries[directory] ?? [:]).sorted(by: { $0.key < $1.key }) {
-                let place = path.isEmpty ? name : "\(path)/\(name)"
+                let entryPath = path.isEmpty ? name : "\(path)/\(name)"
                 if entries[object] == nil {
-                    files.append((place, object))
+                    files.append((entryPath, object))
                 } else {
-                    directories.append(place)
-                    open.append((place, object))
+                    directories.append(entryPath)
+                    open.append((entryPath, object))
                 }
             }
         }
@@ -163,31 +165,33 @@ struct CrashState {
     var torn: [Int: Tear] = [:]
 
     /// The surviving bytes of a write and their offset.
-    static func remains(of bytes: [UInt8], at offset: Int, _ tear: Tear) -> (offset: Int, bytes: ArraySlice<UInt8>) {
-        let cut = CrashState.cut(offset, bytes.count) ?? 0
+    static func survivingPart(of bytes: [UInt8], at offset: Int, _ tear: Tear) -> (
+        offset: Int, bytes: ArraySlice<UInt8>
+    ) {
+        let tearOffset = CrashState.tearOffset(offset, bytes.count) ?? 0
         return switch tear {
-        case .beginning: (offset, bytes[..<cut])
-        case .end: (offset + cut, bytes[cut...])
+        case .beginning: (offset, bytes[..<tearOffset])
+        case .end: (offset + tearOffset, bytes[tearOffset...])
         case .hole: (offset + bytes.count, [])
         }
     }
 
     /// The sectors of a torn write that are lost entirely.
     static func lostSectors(of count: Int, at offset: Int, _ tear: Tear) -> Range<Int> {
-        let border = offset + (cut(offset, count) ?? 0)
+        let boundary = offset + (tearOffset(offset, count) ?? 0)
         let end = (offset + max(count, 1) - 1) / 512 + 1
         return switch tear {
-        case .beginning: border / 512..<end
-        case .end: offset / 512..<border / 512
+        case .beginning: boundary / 512..<end
+        case .end: offset / 512..<boundary / 512
         case .hole: offset / 512..<end
         }
     }
 
     /// The offset, relative to the start of a write, of a 512-byte sector boundary near the write's middle; `nil` if
     /// the write is within one sector.
-    static func cut(_ offset: Int, _ count: Int) -> Int? {
-        let border = (offset + count / 2) / 512 * 512
-        if border > offset { return border - offset }
-        return border + 512 < offset + count ? border + 512 - offset : nil
+    static func tearOffset(_ offset: Int, _ count: Int) -> Int? {
+        let boundary = (offset + count / 2) / 512 * 512
+        if boundary > offset { return boundary - offset }
+        return boundary + 512 < offset + count ? boundary + 512 - offset : nil
     }
 }

@@ -10,13 +10,13 @@ struct CrashPlan {
     private let subsets: Int
     private let moments: [Int]
     /// The first event after the kill, if there was one. Earlier directory entry changes may be lost out of order.
-    private let kill: Int
+    private let killEvent: Int
     private var random: SplitMix64
     /// The signatures of the states added so far. States with the same disk image and the same required content are
     /// checked once.
     private var seen: Set<UInt64> = []
     private var likely: [CrashState] = []
-    private var others: [CrashState] = []
+    private var unlikely: [CrashState] = []
 
     /// Creates a plan for the trace of `model`.
     /// - Parameter secondLife: limits the power cuts to these moments, in which a second worker ran on the files of a
@@ -26,7 +26,7 @@ struct CrashPlan {
         self.bound = bound
         // Later moments come first, because among equal disk images they have the strictest requirements.
         moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
-        kill = secondLife?.lowerBound ?? 0
+        killEvent = secondLife?.lowerBound ?? 0
         maximumEvents = isLong ? 40 : 10
         subsets = isLong ? 8 : 2
         random = SplitMix64(seed: seed)
@@ -35,13 +35,13 @@ struct CrashPlan {
     /// The states to check, simple ones first.
     mutating func states() -> [CrashState] {
         for moment in moments {
-            for names in nameCounts(model.nameCounts(at: moment)) { add(moment, names) }
+            for names in entryChangeCounts(model.entryChangeCounts(at: moment)) { add(moment, names) }
         }
-        let isLast = { (state: CrashState) in kill > 0 && state.moment == moments[0] }
+        let isLast = { (state: CrashState) in killEvent > 0 && state.moment == moments[0] }
         let last = likely.filter(isLast)
         likely.removeAll(where: isLast)
-        let first = sample(likely, max(bound / 2, bound - others.count))
-        return last + first + sample(others, bound - first.count)
+        let first = sample(likely, max(bound / 2, bound - unlikely.count))
+        return last + first + sample(unlikely, bound - first.count)
     }
 
     private mutating func sample(_ states: [CrashState], _ count: Int) -> [CrashState] {
@@ -51,7 +51,7 @@ struct CrashPlan {
         return indexes[..<count].sorted().map { states[$0] }
     }
 
-    private func nameCounts(_ range: ClosedRange<Int>) -> [Int] {
+    private func entryChangeCounts(_ range: ClosedRange<Int>) -> [Int] {
         guard range.count > 6 else { return Array(range) }
         let steps = (0...3).map { range.lowerBound + $0 * (range.count - 1) / 4 }
         return Array(Set(steps + [range.lowerBound + 1, range.upperBound - 1, range.upperBound])).sorted()
@@ -62,35 +62,35 @@ struct CrashPlan {
     private mutating func add(_ moment: Int, _ names: Int) {
         let files = Set(model.tree(names: names).files.map(\.file))
         var signature = mix(UInt64(names) << 32 | UInt64(model.acknowledged(at: moment)), 1)
-        if let begun = model.begun(at: moment) { signature ^= mix(UInt64(begun), 2) }
-        if let shown = model.shown(at: moment) { signature ^= mix(UInt64(shown), 8) }
-        var open: [Int] = []
+        if let batchInProgress = model.batchInProgress(at: moment) { signature ^= mix(UInt64(batchInProgress), 2) }
+        if let recovered = model.recovered(at: moment) { signature ^= mix(UInt64(recovered), 8) }
+        var unsynced: [Int] = []
         for event in 0..<moment {
             guard let file = model.trace.events[event].file, files.contains(file) else { continue }
             signature ^= mix(UInt64(event), 3)
-            if !model.isDurable(event, at: moment) { open.append(event) }
+            if !model.isDurable(event, at: moment) { unsynced.append(event) }
         }
-        let whole = CrashState(moment: moment, names: names)
-        add(whole, signature, isLikely: true)
-        for names in model.unsyncedNames(names, at: moment) where names.contains(where: { $0 < kill }) {
-            var state = whole
+        let lossless = CrashState(moment: moment, names: names)
+        add(lossless, signature, isLikely: true)
+        for names in model.unsyncedEntryChanges(names, at: moment) where names.contains(where: { $0 < killEvent }) {
+            var state = lossless
             state.lostOutOfOrder = names
             add(state, signature, isLikely: true)
         }
-        guard !open.isEmpty else { return }
-        add(losing(open, whole), signature, isLikely: true)
-        for event in chosen(open) {
-            add(losing([event], whole), signature, isLikely: false)
-            add(losing(open.filter { $0 != event }, whole), signature, isLikely: false)
+        guard !unsynced.isEmpty else { return }
+        add(losing(unsynced, lossless), signature, isLikely: true)
+        for event in sampleEvents(unsynced) {
+            add(losing([event], lossless), signature, isLikely: false)
+            add(losing(unsynced.filter { $0 != event }, lossless), signature, isLikely: false)
             guard case .write(_, let offset, let bytes) = model.trace.events[event] else { continue }
             let tears: [CrashState.Tear] =
-                CrashState.cut(offset, bytes.count) == nil ? [.hole] : [.beginning, .end, .hole]
+                CrashState.tearOffset(offset, bytes.count) == nil ? [.hole] : [.beginning, .end, .hole]
             for tear in tears {
-                add(tearing(event, tear, open, whole), signature, isLikely: false)
+                add(tearing(event, tear, unsynced, lossless), signature, isLikely: false)
             }
         }
         for _ in 0..<subsets {
-            add(losing(open.filter { _ in random.below(2) == 0 }, whole), signature, isLikely: false)
+            add(losing(unsynced.filter { _ in random.below(2) == 0 }, lossless), signature, isLikely: false)
         }
     }
 
@@ -101,12 +101,12 @@ struct CrashPlan {
     }
 
     /// Tears a write. A sector is written to the disk as a whole, so later writes to the lost sectors are lost, too.
-    private func tearing(_ event: Int, _ tear: CrashState.Tear, _ open: [Int], _ state: CrashState) -> CrashState {
+    private func tearing(_ event: Int, _ tear: CrashState.Tear, _ unsynced: [Int], _ state: CrashState) -> CrashState {
         var state = state
         state.torn = [event: tear]
         guard case .write(let file, let offset, let bytes) = model.trace.events[event] else { return state }
         let sectors = CrashState.lostSectors(of: bytes.count, at: offset, tear)
-        for later in open where later > event {
+        for later in unsynced where later > event {
             guard case .write(file, let start, let more) = model.trace.events[later], !more.isEmpty else { continue }
             if sectors.overlaps(start / 512..<(start + more.count - 1) / 512 + 1) { state.lost.insert(later) }
         }
@@ -115,7 +115,7 @@ struct CrashPlan {
 
     /// Returns all events, or a random sample if there are too many. The sample includes the newest event, which a
     /// backend is most likely to have left unsynced.
-    private mutating func chosen(_ events: [Int]) -> [Int] {
+    private mutating func sampleEvents(_ events: [Int]) -> [Int] {
         guard events.count > maximumEvents else { return events }
         var result = Set([events[events.count - 1]])
         while result.count < maximumEvents { result.insert(events[random.below(events.count)]) }
@@ -136,7 +136,7 @@ struct CrashPlan {
             signature ^= mix(UInt64(event), kind)
         }
         guard seen.insert(signature).inserted else { return }
-        if isLikely { likely.append(state) } else { others.append(state) }
+        if isLikely { likely.append(state) } else { unlikely.append(state) }
     }
 
     private func mix(_ number: UInt64, _ kind: UInt64) -> UInt64 {

@@ -12,7 +12,7 @@ struct CrashRun {
 
     func run() throws {
         let workload = Workload(seed: suite.seed, isLong: suite.isLong)
-        let trace = try recorded()
+        let trace = try recordTrace()
         let model = CrashModel(trace)
         guard model.acknowledged(at: trace.events.count) == workload.batches.count else {
             throw ConformanceFailure("the worker did not see all batches acknowledged")
@@ -30,7 +30,7 @@ struct CrashRun {
         }
     }
 
-    private func recorded() throws -> DiskTrace {
+    private func recordTrace() throws -> DiskTrace {
         let scratch = try ScratchDirectory(in: suite.temporaryFolder)
         let directory = try scratch.empty("store")
         let recorder = try suite.recorder(of: directory)
@@ -57,12 +57,12 @@ enum TracedRun {
     static func run(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
     ) throws -> [Mark] {
-        let (marks, end, errorOutput) = try watch(worker, job, scratch: scratch, observer)
+        let (marks, end, errorOutput) = try runUnchecked(worker, job, scratch: scratch, observer)
         return try WorkerOutcome.check(marks, end, errorOutput)
     }
 
     /// Like `run`, but does not check how the worker exited.
-    static func watch(
+    static func runUnchecked(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
     ) throws -> (marks: [Mark], end: WorkerExit, errorOutput: String) {
         guard let worker else { throw ConformanceSkip("no worker is configured") }

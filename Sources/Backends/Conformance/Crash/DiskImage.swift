@@ -21,18 +21,18 @@ struct DiskImage {
             guard descriptor >= 0 else { throw DiskImage.failure("a file", path) }
             defer { close(descriptor) }
             for event in changes[file] ?? [] {
-                guard repeatChange(event, state.torn[event], descriptor) else {
+                guard replayChange(event, state.torn[event], descriptor) else {
                     throw DiskImage.failure(model.trace.describe(event), path)
                 }
             }
         }
     }
 
-    private func repeatChange(_ event: Int, _ tear: CrashState.Tear?, _ descriptor: Int32) -> Bool {
+    private func replayChange(_ event: Int, _ tear: CrashState.Tear?, _ descriptor: Int32) -> Bool {
         switch model.trace.events[event] {
         case .write(_, let offset, let bytes):
             guard let tear else { return put(bytes[...], offset, descriptor) }
-            let (start, rest) = CrashState.remains(of: bytes, at: offset, tear)
+            let (start, rest) = CrashState.survivingPart(of: bytes, at: offset, tear)
             return put(rest, start, descriptor) && extend(descriptor, offset + bytes.count, only: tear == .hole)
         case .resize(_, let length): return ftruncate(descriptor, off_t(length)) == 0
         case .zero(_, let offset, let count, let extends):

@@ -7,7 +7,7 @@ final class KillObserver: TraceObserver {
     /// The zero-based number of the sync at which to kill the worker; `nil` to let it finish.
     private let target: Int?
     private var count = 0
-    private var open: [pid_t: Int] = [:]
+    private var syncsInProgress: [pid_t: Int] = [:]
     /// The threads that are inside a system call that may change files.
     private var changing: Set<pid_t> = []
     /// Maps each sync's number to the index of its event in the trace.
@@ -30,7 +30,7 @@ final class KillObserver: TraceObserver {
         }
         let number = count
         count += 1
-        open[call.thread] = number
+        syncsInProgress[call.thread] = number
         guard number == target else { return .none }
         hasKilled = true
         isComplete = changing.isEmpty
@@ -42,7 +42,9 @@ final class KillObserver: TraceObserver {
         changing.remove(call.thread)
         let new = recorder.record(call, result: result)
         // A synchronous write produces two events, and the sync is the second.
-        if let number = open.removeValue(forKey: call.thread), !new.isEmpty { events[number] = new.endIndex - 1 }
+        if let number = syncsInProgress.removeValue(forKey: call.thread), !new.isEmpty {
+            events[number] = new.endIndex - 1
+        }
     }
 
     private static func changesFiles(_ call: SystemCall) -> Bool {

@@ -31,23 +31,23 @@ struct RestartAfterKill {
         for (index, event) in trace.events.enumerated() {
             if case .mark(let mark) = event { phase = mark }
             guard let number = numbers[index], model.isEffective(barrier: index) else { continue }
-            points.append(FaultPoint(number: number, phase: phase, what: trace.describe(index)))
+            points.append(FaultPoint(number: number, phase: phase, callDescription: trace.describe(index)))
         }
-        let chosen = FaultPoint.some(of: points, atMost: suite.isLong ? 200 : 20, seed: suite.seed)
-        var judged = 0
+        let chosen = FaultPoint.sample(of: points, atMost: suite.isLong ? 200 : 20, seed: suite.seed)
+        var checkedCount = 0
         for (number, point) in chosen.enumerated() {
             do {
-                if try check(point) { judged += 1 }
+                if try check(point) { checkedCount += 1 }
             } catch let failure as ConformanceFailure {
                 throw ConformanceFailure(
                     """
-                    after the process was killed at \"\(point.what)\" following \"\(point.phase.text)\" and the \
+                    after the process was killed at \"\(point.callDescription)\" following \"\(point.phase.text)\" and the \
                     store was reopened: \(failure.message)
                     """)
             }
             if number % 10 == 9 { suite.progress("\(number + 1) of \(chosen.count) restarts after a kill") }
         }
-        guard judged > 0 else { throw ConformanceSkip("the backend made no sync call that could be interrupted") }
+        guard checkedCount > 0 else { throw ConformanceSkip("the backend made no sync call that could be interrupted") }
     }
 
     private var directory: String { "\(scratch.path)/store" }
@@ -55,9 +55,9 @@ struct RestartAfterKill {
     private func runFirstWorker(killedAt target: Int?) throws -> KillObserver {
         let directory = try scratch.empty("store")
         let observer = KillObserver(try suite.recorder(of: directory), target: target)
-        let life = try TracedRun.watch(
+        let outcome = try TracedRun.runUnchecked(
             suite.worker, suite.job(.workload, in: directory), scratch: "\(scratch.path)/worker", observer)
-        if !observer.hasKilled { _ = try WorkerOutcome.check(life.marks, life.end, life.errorOutput) }
+        if !observer.hasKilled { _ = try WorkerOutcome.check(outcome.marks, outcome.end, outcome.errorOutput) }
         return observer
     }
 
@@ -75,7 +75,7 @@ struct RestartAfterKill {
         if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
         let model = CrashModel(recorder.trace)
         let check = CrashCheck(suite.factory, suite.options, model, workload)
-        try check.checkShown(isAtomic: store.backend.capabilities.atomicBatches)
+        try check.checkRecoveredState(isAtomic: store.backend.capabilities.atomicBatches)
         var plan = CrashPlan(
             model, seed: suite.seed, bound: suite.isLong ? 400 : 30, isLong: suite.isLong,
             secondLife: kill...recorder.trace.events.count)

@@ -45,19 +45,20 @@ struct FaultPoint {
     var number: Int
     /// The worker's current step, as given by its last mark.
     var phase: Mark
-    var what: String
+    var callDescription: String
 
     /// A key that groups similar calls, to distinguish rare calls from frequent calls. It consists of the system call,
     /// the directory and the suffix of the file name.
     var similarityKey: String {
-        let parts = what.split(separator: "/", omittingEmptySubsequences: false)
+        let parts = callDescription.split(separator: "/", omittingEmptySubsequences: false)
         let name = parts.last ?? ""
         let end = name.lastIndex { $0 == "-" || $0 == "." }.map { name[$0...] } ?? ""
-        return (what.split(separator: " ").prefix(1) + parts.dropLast() + [end.prefix(12)]).joined(separator: "/")
+        return (callDescription.split(separator: " ").prefix(1) + parts.dropLast() + [end.prefix(12)]).joined(
+            separator: "/")
     }
 
     /// Chooses at most `bound` points at random, spread over the groups of similar calls.
-    static func some(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
+    static func sample(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
         guard points.count > bound else { return points }
         var random = SplitMix64(seed: seed)
         var groups = Dictionary(grouping: points, by: \.similarityKey).sorted {
@@ -96,7 +97,7 @@ final class FaultObserver: TraceObserver {
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
         guard isAffected(call), let phase else { return .none }
-        let point = FaultPoint(number: points.count, phase: phase, what: "\(call.kind)\(file(call))")
+        let point = FaultPoint(number: points.count, phase: phase, callDescription: "\(call.kind)\(file(call))")
         if kind == .failedSync { open[call.thread] = points.count }
         points.append(point)
         if isInjecting { return .fail(kind.code) }
@@ -119,7 +120,7 @@ final class FaultObserver: TraceObserver {
         // Once the backend has given up or succeeded, the disk has space again.
         if isInjecting, case .mark(let mark)? = new.last {
             switch mark {
-            case .refused, .acknowledged, .opened, .closed, .read: isInjecting = false
+            case .rejected, .acknowledged, .opened, .closed, .read: isInjecting = false
             default: break
             }
         }
@@ -143,15 +144,16 @@ final class FaultObserver: TraceObserver {
     /// The file that a call affects. `FaultPoint.similarityKey` drops the parts of the path that differ between
     /// records, so that frequent kinds of calls do not crowd out rare kinds in the sample.
     private func file(_ call: SystemCall) -> String {
-        let place: (directory: DiskObject, name: String)?
+        let directoryEntry: (directory: DiskObject, name: String)?
         switch call.kind {
-        case .open, .creat, .rename, .mkdir, .link, .unlink, .rmdir, .setxattr: place = recorder.place(call, path: 0)
+        case .open, .creat, .rename, .mkdir, .link, .unlink, .rmdir, .setxattr:
+            directoryEntry = recorder.directoryEntry(call, path: 0)
         case .openat, .openat2, .renameat, .renameat2, .mkdirat, .linkat, .unlinkat:
-            place = recorder.place(call, path: 1, from: 0)
+            directoryEntry = recorder.directoryEntry(call, path: 1, from: 0)
         default: return recorder.object(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" } ?? ""
         }
-        guard let place else { return "" }
-        return " \(recorder.path(place.directory, place.name))"
+        guard let directoryEntry else { return "" }
+        return " \(recorder.path(directoryEntry.directory, directoryEntry.name))"
     }
 
     private func isAffected(_ call: SystemCall) -> Bool {
@@ -165,19 +167,19 @@ final class FaultObserver: TraceObserver {
             return recorder.object(call, 0) != nil && call.integer(1) > 0
         case (.full, .open), (.full, .openat), (.full, .creat): return isCreation(call)
         case (.full, .mkdir), (.full, .rename), (.full, .link), (.full, .setxattr):
-            return recorder.isBelowDirectory(call, path: 0)
+            return recorder.isInStoreDirectory(call, path: 0)
         case (.full, .mkdirat), (.full, .renameat), (.full, .renameat2), (.full, .linkat):
-            return recorder.isBelowDirectory(call, path: 1, from: 0)
+            return recorder.isInStoreDirectory(call, path: 1, from: 0)
         // `sync()` cannot return an error.
         case (.failedSync, let name) where name != .sync: return recorder.isSync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):
             return recorder.object(call, 0) != nil
-        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isBelowDirectory(call, path: 0)
-        case (.failedRemoval, .unlinkat): return recorder.isBelowDirectory(call, path: 1, from: 0)
-        case (.descriptors, .open), (.descriptors, .creat): return recorder.isBelowDirectory(call, path: 0)
+        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isInStoreDirectory(call, path: 0)
+        case (.failedRemoval, .unlinkat): return recorder.isInStoreDirectory(call, path: 1, from: 0)
+        case (.descriptors, .open), (.descriptors, .creat): return recorder.isInStoreDirectory(call, path: 0)
         case (.descriptors, .openat), (.descriptors, .openat2):
-            return recorder.isBelowDirectory(call, path: 1, from: 0)
+            return recorder.isInStoreDirectory(call, path: 1, from: 0)
         default: return false
         }
     }
@@ -186,8 +188,8 @@ final class FaultObserver: TraceObserver {
         let hasDirectory = call.kind == .openat
         let flags = call.kind == .creat ? O_CREAT : call.descriptor(hasDirectory ? 2 : 1)
         guard flags & O_CREAT != 0,
-            let place = recorder.place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+            let directoryEntry = recorder.directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
         else { return false }
-        return !recorder.hasEntry(place.directory, place.name)
+        return !recorder.hasEntry(directoryEntry.directory, directoryEntry.name)
     }
 }

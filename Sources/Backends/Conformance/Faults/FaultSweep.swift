@@ -19,12 +19,12 @@ struct FaultSweep {
         guard kv_trace_can_inject() != 0 else {
             throw ConformanceSkip("system call fault injection requires x86-64 or arm64")
         }
-        let (observer, _) = try play(target: nil)
-        let targets = chosen(observer)
+        let (observer, _) = try runWorker(target: nil)
+        let targets = selectTargets(observer)
         guard !targets.isEmpty else { throw ConformanceSkip("the backend makes no call that this fault applies to") }
         var injected = 0
         for (number, target) in targets.enumerated() {
-            if try judge(target) { injected += 1 }
+            if try checkFault(target) { injected += 1 }
             if number % 10 == 9 { suite.progress("\(number + 1) of \(targets.count) faults (\(kind.rawValue))") }
         }
         guard injected > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
@@ -32,7 +32,7 @@ struct FaultSweep {
 
     /// The calls to fail: all calls if their number is within the limit, and otherwise a sample from each group of
     /// similar calls.
-    private func chosen(_ observer: FaultObserver) -> [FaultPoint] {
+    private func selectTargets(_ observer: FaultObserver) -> [FaultPoint] {
         var points = observer.points
         if kind == .failedSync {
             // A backend need not report the failure of a sync that had nothing to make durable.
@@ -40,10 +40,10 @@ struct FaultSweep {
             points = points.filter { observer.syncEvents[$0.number].map { model.isEffective(barrier: $0) } ?? false }
         }
         let bound = suite.isLong ? 1_000 : kind == .descriptors ? 48 : 16
-        return FaultPoint.some(of: points, atMost: bound, seed: suite.seed)
+        return FaultPoint.sample(of: points, atMost: bound, seed: suite.seed)
     }
 
-    private func play(target: Int?) throws -> (FaultObserver, [Mark]) {
+    private func runWorker(target: Int?) throws -> (FaultObserver, [Mark]) {
         let directory = try scratch.empty("store")
         let observer = FaultObserver(try suite.recorder(of: directory), kind, target: target)
         do {
@@ -58,26 +58,26 @@ struct FaultSweep {
     private func describe(_ point: FaultPoint?) -> String {
         guard let point else { return "without any fault: " }
         return
-            "with \(kind.rawValue) injected into call \(point.number) (\(point.what)) after \"\(point.phase.text)\": "
+            "with \(kind.rawValue) injected into call \(point.number) (\(point.callDescription)) after \"\(point.phase.text)\": "
     }
 
     /// Runs a worker with a fault at `target`, and checks the backend's response.
     /// - Returns: whether the fault occurred.
-    private func judge(_ target: FaultPoint) throws -> Bool {
-        let (observer, marks) = try play(target: target.number)
+    private func checkFault(_ target: FaultPoint) throws -> Bool {
+        let (observer, marks) = try runWorker(target: target.number)
         // The backend's threads may run in a different order this time.
         guard let injected = observer.injected else { return false }
         store.figures.faults += 1
         guard case .begin(let batch) = injected.phase else { return true }
         let response = marks.drop { $0 != .begin(batch) }.first {
             switch $0 {
-            case .acknowledged(batch), .refused(batch, _): true
+            case .acknowledged(batch), .rejected(batch, _): true
             default: false
             }
         }
         let note = marks.compactMap { if case .note(let text) = $0 { text } else { nil } }.first ?? ""
         switch response {
-        case .refused(_, let code):
+        case .rejected(_, let code):
             guard kind.allowedCodes.contains(code) else {
                 throw ConformanceFailure(
                     describe(injected)

@@ -5,9 +5,9 @@ import KVProtocols
 /// and only the worker's own timeout detects the deadlock.
 final class HoldObserver: TraceObserver {
     private let recorder: DiskRecorder
-    private(set) var holds = false
+    private(set) var isHolding = false
     private var isApplying = false
-    private var isRoundNew = false
+    private var hasRoundStarted = false
     /// Whether one of the worker's two threads has failed, in which case the other thread must be released.
     private var hasFailed = false
     /// The number of calls that were held.
@@ -19,8 +19,8 @@ final class HoldObserver: TraceObserver {
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
         guard isApplying, !hasFailed, recorder.isSync(call) != nil else { return .none }
-        if !holds { isRoundNew = false }
-        holds = true
+        if !isHolding { hasRoundStarted = false }
+        isHolding = true
         count += 1
         last = "\(call.kind) \(recorder.object(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
         return .hold
@@ -31,11 +31,11 @@ final class HoldObserver: TraceObserver {
         switch mark {
         case .begin: isApplying = true
         case .acknowledged: isApplying = false
-        case .reading: isRoundNew = true
-        case .read where isRoundNew: holds = false
+        case .reading: hasRoundStarted = true
+        case .read where hasRoundStarted: isHolding = false
         case .failed:
             hasFailed = true
-            holds = false
+            isHolding = false
         default: break
         }
     }
@@ -55,9 +55,9 @@ struct HeldSyncs {
         let scratch = try ScratchDirectory(in: suite.temporaryFolder)
         let directory = try scratch.empty("store")
         let observer = HoldObserver(try suite.recorder(of: directory))
-        let (marks, end, errorOutput) = try TracedRun.watch(
+        let (marks, end, errorOutput) = try TracedRun.runUnchecked(
             suite.worker, suite.job(.readers, in: directory), scratch: "\(scratch.path)/worker", observer)
-        guard !observer.holds || !end.timedOut else {
+        guard !observer.isHolding || !end.timedOut else {
             throw ConformanceFailure(
                 Mistake.readsWait.explaining(
                     """

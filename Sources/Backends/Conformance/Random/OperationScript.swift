@@ -24,8 +24,8 @@ public struct OperationScript: Hashable, Sendable {
     ///   - count: the number of steps.
     ///   - keyCount: the number of keys. Fewer keys cause more overwrites.
     public static func random(seed: UInt64, steps count: Int, keyCount: Int = 12) -> OperationScript {
-        var maker = ScriptGenerator(seed: seed, keyCount: keyCount)
-        return OperationScript((0..<count).map { _ in maker.nextStep() })
+        var generator = ScriptGenerator(seed: seed, keyCount: keyCount)
+        return OperationScript((0..<count).map { _ in generator.nextStep() })
     }
 
     /// The number of calls, counting each operation of a batch separately.

@@ -77,7 +77,7 @@ struct ReferenceState: Equatable {
                 var request = ScanRequest(partition: partition, limit: 9, values: values)
                 while true {
                     let page = try backend.scan(request)
-                    for entry in page.entries { try note(entry, values: values, partition) }
+                    for entry in page.entries { try addScanEntry(entry, values: values, partition) }
                     guard !page.isLast else { break }
                     guard let last = page.entries.last, request.after.map({ $0 < last.key }) ?? true else {
                         throw ConformanceFailure("a scan makes no progress")
@@ -105,7 +105,7 @@ struct ReferenceState: Equatable {
 
     init() {}
 
-    private mutating func note(_ entry: ScanPage.Entry, values: Bool, _ partition: PartitionID) throws {
+    private mutating func addScanEntry(_ entry: ScanPage.Entry, values: Bool, _ partition: PartitionID) throws {
         guard let record = entry.record else {
             throw StorageError(.damaged, "the scan reports \(OperationText.quoted(entry.key)) as corrupt")
         }

@@ -21,7 +21,7 @@ extension DiskRecorder {
         case .rename, .renameat, .renameat2, .link, .linkat: recordName(call)
         case .unlink, .unlinkat, .rmdir, .mkdir, .mkdirat, .symlink, .symlinkat: recordEntry(call)
         case .setxattr, .fsetxattr, .removexattr, .fremovexattr: recordAttribute(call)
-        default: recordUnusual(call)
+        default: recordOther(call)
         }
     }
 
@@ -42,7 +42,7 @@ extension DiskRecorder {
             ? tracee.gather(call.arguments[1], call.integer(2), limit: count)
             : tracee.bytes(at: call.arguments[1], count: count)
         guard bytes.count == count, let status = tracee.status(of: call.descriptor(0)) else {
-            return gap("a write to \(trace.paths[file] ?? "?") could not be read")
+            return recordGap("a write to \(trace.paths[file] ?? "?") could not be read")
         }
         var offset = status.position - count
         if call.kind == .pwrite || call.kind == .pwritev || call.kind == .pwritev2 && call.integer(3) >= 0 {
@@ -51,7 +51,7 @@ extension DiskRecorder {
             offset = appends ? length(of: call) - count : call.integer(3)
         }
         append(.write(file, offset: offset, bytes: bytes))
-        if !ignoresSyncs, isWrittenThrough(call, status.flags) {
+        if !ignoresSyncs, isSynchronousWrite(call, status.flags) {
             append(.sync(.event(trace.events.count - 1), covers: trace.events.count))
         }
     }
@@ -59,7 +59,7 @@ extension DiskRecorder {
     private func writeFlags(_ call: SystemCall) -> Int { call.kind == .pwritev2 ? call.integer(5) : 0 }
 
     /// Whether a write returns only when it is durable.
-    private func isWrittenThrough(_ call: SystemCall, _ flags: Int32) -> Bool {
+    private func isSynchronousWrite(_ call: SystemCall, _ flags: Int32) -> Bool {
         flags & O_DSYNC != 0 || writeFlags(call) & Int(KV_RWF_DSYNC | KV_RWF_SYNC) != 0
     }
 
@@ -70,7 +70,7 @@ extension DiskRecorder {
 
     private func recordLength(_ call: SystemCall) {
         if call.kind == .truncate {
-            guard let file = existing(call, path: 0) else { return }
+            guard let file = existingObject(call, path: 0) else { return }
             return append(.resize(file, length: call.integer(1)))
         }
         guard let file = object(call, 0) else { return }
@@ -78,7 +78,7 @@ extension DiskRecorder {
         // The mode bits are `FALLOC_FL_KEEP_SIZE` (1), `FALLOC_FL_PUNCH_HOLE` (2) and `FALLOC_FL_ZERO_RANGE` (0x10).
         // Other modes move content.
         let mode = call.integer(1)
-        guard mode & ~0x13 == 0 else { return gap("fallocate with mode \(mode) cannot be traced") }
+        guard mode & ~0x13 == 0 else { return recordGap("fallocate with mode \(mode) cannot be traced") }
         if mode & 0x12 != 0 {
             append(.zero(file, offset: call.integer(2), count: call.integer(3), extends: mode & 1 == 0))
         } else if mode == 0 {
@@ -88,7 +88,7 @@ extension DiskRecorder {
 
     private func recordAttribute(_ call: SystemCall) {
         let isByPath = call.kind == .setxattr || call.kind == .removexattr
-        guard let file = isByPath ? existing(call, path: 0) : object(call, 0) else { return }
+        guard let file = isByPath ? existingObject(call, path: 0) : object(call, 0) else { return }
         let tracee = Tracee(thread: call.thread)
         let isSet = call.kind == .setxattr || call.kind == .fsetxattr
         append(
@@ -115,7 +115,7 @@ extension DiskRecorder {
             guard object(call, 0) != nil,
                 let flags = Tracee(thread: call.thread).status(of: call.descriptor(0))?.flags
             else { return nil }
-            return isWrittenThrough(call, flags) ? true : nil
+            return isSynchronousWrite(call, flags) ? true : nil
         default: return nil
         }
     }
@@ -133,29 +133,33 @@ extension DiskRecorder {
                 Int32(truncatingIfNeeded: Tracee(thread: call.thread).number(at: call.arguments[2]))
             }
         guard flags & (O_CREAT | O_TRUNC | Int32(KV_O_TMPFILE)) != 0,
-            let place = place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+            let directoryEntry = directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
         else { return }
-        if flags & Int32(KV_O_TMPFILE) != 0 { return gap("unnamed files cannot be traced") }
+        if flags & Int32(KV_O_TMPFILE) != 0 { return recordGap("unnamed files cannot be traced") }
         let path = Tracee(thread: call.thread).path(of: descriptor)
-        guard hasEntry(place.directory, place.name) else {
-            if flags & O_CREAT != 0 { appendNew(place.directory, place.name, isDirectory: false, at: path) }
+        guard hasEntry(directoryEntry.directory, directoryEntry.name) else {
+            if flags & O_CREAT != 0 {
+                appendNew(directoryEntry.directory, directoryEntry.name, isDirectory: false, at: path)
+            }
             return
         }
-        if flags & O_TRUNC != 0, let file = existing(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) {
+        if flags & O_TRUNC != 0,
+            let file = existingObject(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil)
+        {
             append(.resize(file, length: 0))
         }
     }
 
     private func recordName(_ call: SystemCall) {
         let hasDirectories = call.kind != .rename && call.kind != .link
-        let from = place(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil)
-        let to = place(call, path: hasDirectories ? 3 : 1, from: hasDirectories ? 2 : nil)
+        let from = directoryEntry(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil)
+        let to = directoryEntry(call, path: hasDirectories ? 3 : 1, from: hasDirectories ? 2 : nil)
         if from == nil, to == nil { return }
-        guard let from, let to else { return gap("a file was moved into or out of the data directory") }
+        guard let from, let to else { return recordGap("a file was moved into or out of the data directory") }
         if call.kind == .renameat2, call.integer(4) & Int(KV_RENAME_EXCHANGE) != 0 { return appendExchange(from, to) }
         if call.kind == .link || call.kind == .linkat {
-            guard let object = existing(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil) else {
-                return gap("a link to an unknown file cannot be traced")
+            guard let object = existingObject(call, path: hasDirectories ? 1 : 0, from: hasDirectories ? 0 : nil) else {
+                return recordGap("a link to an unknown file cannot be traced")
             }
             return appendLink(to, to: object)
         }
@@ -165,37 +169,40 @@ extension DiskRecorder {
     private func recordEntry(_ call: SystemCall) {
         let hasDirectory = call.kind == .unlinkat || call.kind == .mkdirat
         if call.kind == .symlink || call.kind == .symlinkat {
-            let place = call.kind == .symlink ? place(call, path: 1) : place(call, path: 2, from: 1)
-            if place != nil { gap("symbolic links cannot be traced") }
+            let directoryEntry =
+                call.kind == .symlink ? directoryEntry(call, path: 1) : directoryEntry(call, path: 2, from: 1)
+            if directoryEntry != nil { recordGap("symbolic links cannot be traced") }
             return
         }
-        guard let place = place(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) else { return }
-        guard call.kind == .mkdir || call.kind == .mkdirat else { return appendRemoval(place) }
+        guard let directoryEntry = directoryEntry(call, path: hasDirectory ? 1 : 0, from: hasDirectory ? 0 : nil) else {
+            return
+        }
+        guard call.kind == .mkdir || call.kind == .mkdirat else { return appendRemoval(directoryEntry) }
         let tracee = Tracee(thread: call.thread)
         let path = tracee.path(
             tracee.text(at: call.arguments[hasDirectory ? 1 : 0]), from: hasDirectory ? call.descriptor(0) : AT_FDCWD)
-        appendNew(place.directory, place.name, isDirectory: true, at: path)
+        appendNew(directoryEntry.directory, directoryEntry.name, isDirectory: true, at: path)
     }
 
     // MARK: Other calls
 
-    private func recordUnusual(_ call: SystemCall) {
+    private func recordOther(_ call: SystemCall) {
         switch call.kind {
         case .mmap:
             let isShared = call.integer(3) & 0xF == Int(MAP_SHARED) || call.integer(3) & 0xF == 3
             guard isShared, call.integer(2) & Int(PROT_WRITE) != 0, let file = object(call, 4) else { return }
             appendMap(of: file)
         case .copyFileRange, .splice:
-            if object(call, 2) != nil { gap("\(call.kind) cannot be traced") }
+            if object(call, 2) != nil { recordGap("\(call.kind) cannot be traced") }
         case .sendfile:
-            if object(call, 0) != nil { gap("sendfile cannot be traced") }
+            if object(call, 0) != nil { recordGap("sendfile cannot be traced") }
         case .ioctl:
             let request = call.arguments[1] & 0xFFFF_FFFF
             if request == UInt64(KV_FICLONE) || request == UInt64(KV_FICLONERANGE), object(call, 0) != nil {
-                gap("block sharing between files (reflink) cannot be traced")
+                recordGap("block sharing between files (reflink) cannot be traced")
             }
-        case .ioUringSetup: gap("io_uring writes cannot be traced")
-        case .ioSetup: gap("asynchronous I/O writes cannot be traced")
+        case .ioUringSetup: recordGap("io_uring writes cannot be traced")
+        case .ioSetup: recordGap("asynchronous I/O writes cannot be traced")
         default: break
         }
     }

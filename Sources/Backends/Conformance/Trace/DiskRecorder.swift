@@ -16,7 +16,7 @@ final class DiskRecorder: TraceObserver {
     /// The objects by inode. An inode is reused after its file is removed, so each inode maps to its newest object.
     private var objects: [Identity: DiskObject] = [:]
     private var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
-    private var started: [pid_t: Int] = [:]
+    private var eventCountAtEntry: [pid_t: Int] = [:]
 
     init(directory: String, rebuildable: [String]) throws {
         self.rebuildable = rebuildable
@@ -27,7 +27,7 @@ final class DiskRecorder: TraceObserver {
     }
 
     func willEnter(_ call: SystemCall) -> Intervention {
-        started[call.thread] = trace.events.count
+        eventCountAtEntry[call.thread] = trace.events.count
         return .none
     }
 
@@ -46,7 +46,9 @@ final class DiskRecorder: TraceObserver {
 
     /// Splits a path argument into its parent directory and its last component. Returns `nil` unless the parent is the
     /// store's directory or one of its subdirectories.
-    func place(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (directory: DiskObject, name: String)? {
+    func directoryEntry(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (
+        directory: DiskObject, name: String
+    )? {
         let tracee = Tracee(thread: call.thread)
         var path = tracee.text(at: call.arguments[index])
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
@@ -59,12 +61,12 @@ final class DiskRecorder: TraceObserver {
     }
 
     /// The existing object that a path argument refers to.
-    func existing(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObject? {
-        place(call, path: index, from: base).flatMap { entries[$0.directory]?[$0.name] }
+    func existingObject(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObject? {
+        directoryEntry(call, path: index, from: base).flatMap { entries[$0.directory]?[$0.name] }
     }
 
-    func isBelowDirectory(_ call: SystemCall, path index: Int, from base: Int? = nil) -> Bool {
-        place(call, path: index, from: base) != nil
+    func isInStoreDirectory(_ call: SystemCall, path index: Int, from base: Int? = nil) -> Bool {
+        directoryEntry(call, path: index, from: base) != nil
     }
 
     func path(_ directory: DiskObject, _ name: String) -> String {
@@ -73,7 +75,7 @@ final class DiskRecorder: TraceObserver {
 
     // MARK: Recording changes
 
-    func gap(_ reason: String) {
+    func recordGap(_ reason: String) {
         if !trace.gaps.contains(reason) { trace.gaps.append(reason) }
     }
 
@@ -81,13 +83,13 @@ final class DiskRecorder: TraceObserver {
 
     func appendSync(_ barrier: DiskBarrier, _ call: SystemCall) {
         if ignoresSyncs { return }
-        append(.sync(barrier, covers: started[call.thread] ?? trace.events.count))
+        append(.sync(barrier, covers: eventCountAtEntry[call.thread] ?? trace.events.count))
     }
 
     /// Records the creation of a file or directory.
     func appendNew(_ directory: DiskObject, _ name: String, isDirectory: Bool, at path: String) {
         guard let identity = DiskRecorder.identity(path, followingLinks: !isDirectory) else {
-            return gap("a new file disappeared before it could be inspected")
+            return recordGap("a new file disappeared before it could be inspected")
         }
         let object = trace.paths.count
         objects[identity] = object
@@ -110,7 +112,7 @@ final class DiskRecorder: TraceObserver {
 
     func appendExchange(_ one: (directory: DiskObject, name: String), _ other: (directory: DiskObject, name: String)) {
         guard let first = entries[one.directory]?[one.name], let second = entries[other.directory]?[other.name] else {
-            return gap("an exchange with an unknown file cannot be traced")
+            return recordGap("an exchange with an unknown file cannot be traced")
         }
         entries[one.directory]?[one.name] = second
         entries[other.directory]?[other.name] = first
@@ -119,14 +121,14 @@ final class DiskRecorder: TraceObserver {
         append(.exchange(in: one.directory, name: one.name, with: other.directory, otherName: other.name))
     }
 
-    func appendRemoval(_ place: (directory: DiskObject, name: String)) {
-        entries[place.directory]?[place.name] = nil
-        append(.remove(in: place.directory, name: place.name))
+    func appendRemoval(_ directoryEntry: (directory: DiskObject, name: String)) {
+        entries[directoryEntry.directory]?[directoryEntry.name] = nil
+        append(.remove(in: directoryEntry.directory, name: directoryEntry.name))
     }
 
-    func appendLink(_ place: (directory: DiskObject, name: String), to object: DiskObject) {
-        entries[place.directory]?[place.name] = object
-        append(.link(in: place.directory, name: place.name, object))
+    func appendLink(_ directoryEntry: (directory: DiskObject, name: String), to object: DiskObject) {
+        entries[directoryEntry.directory]?[directoryEntry.name] = object
+        append(.link(in: directoryEntry.directory, name: directoryEntry.name, object))
     }
 
     /// Handles a file that is memory-mapped for writing, so that its bytes change without a system call. The trace is
@@ -134,6 +136,6 @@ final class DiskRecorder: TraceObserver {
     func appendMap(of object: DiskObject) {
         let path = trace.paths[object] ?? "?"
         if rebuildable.contains(where: { path.hasSuffix($0) }) { return }
-        gap("\(path) is written through a memory map, which cannot be traced")
+        recordGap("\(path) is written through a memory map, which cannot be traced")
     }
 }

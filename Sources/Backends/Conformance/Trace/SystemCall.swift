@@ -37,7 +37,7 @@ enum Intervention: Equatable {
     case shorten(Int)
     /// The process is killed before the call (`kill`), or right after it (`killAfterCall`).
     case kill, killAfterCall
-    /// The thread is paused until `TraceObserver.holds` is `false`.
+    /// The thread is paused until `TraceObserver.isHolding` is `false`.
     case hold
 }
 
@@ -48,9 +48,9 @@ protocol TraceObserver: AnyObject {
     /// - Parameter result: the kernel's return value, which is a negated `errno` on failure.
     func didLeave(_ call: SystemCall, result: Int64)
     /// Whether held threads stay stopped; queried after each call.
-    var holds: Bool { get }
+    var isHolding: Bool { get }
 }
 
 extension TraceObserver {
-    var holds: Bool { false }
+    var isHolding: Bool { false }
 }

@@ -29,7 +29,7 @@ final class Tracer {
             worker.kill()
             throw ConformanceSkip("cannot stop the worker")
         }
-        var isWaiting = true
+        var isBeforeFirstStop = true
         while true {
             var status: Int32 = 0
             let thread = waitpid(-1, &status, Int32(KV_WAIT_ALL_KINDS | KV_WAIT_OWN_THREAD))
@@ -43,13 +43,13 @@ final class Tracer {
                 continue
             }
             try handleStop(thread, status)
-            if !held.isEmpty, !observer.holds {
+            if !held.isEmpty, !observer.isHolding {
                 for thread in held { check(kv_trace_resume(thread, 0)) }
                 held = []
             }
             // Start the worker only after its first stop, so that no call is missed.
-            if isWaiting {
-                isWaiting = false
+            if isBeforeFirstStop {
+                isBeforeFirstStop = false
                 worker.startJob()
             }
         }

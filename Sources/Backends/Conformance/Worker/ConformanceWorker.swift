@@ -37,13 +37,13 @@ public struct ConformanceWorker: Sendable {
     public static func runIfAsked(
         _ arguments: [String], _ factories: [BackendFactory], behind prefix: [String] = []
     ) {
-        let start = prefix + [WorkerJob.word]
+        let start = prefix + [WorkerJob.subcommand]
         guard arguments.dropFirst().starts(with: start) else { return }
         guard let job = WorkerJob(Array(arguments.dropFirst(1 + start.count))) else {
-            end("invalid worker arguments")
+            exitWithError("invalid worker arguments")
         }
         guard let factory = factories.first(where: { $0.type == job.type }) else {
-            end("this worker has no backend \"\(job.type)\"")
+            exitWithError("this worker has no backend \"\(job.type)\"")
         }
         // The alarm must terminate a hung process even if the thread that spawned it had blocked the signal.
         var unblocked = sigset_t()
@@ -54,7 +54,7 @@ public struct ConformanceWorker: Sendable {
         // Wait until the tracer is attached.
         var byte: UInt8 = 1
         guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else {
-            end("the worker has no connection to its parent process")
+            exitWithError("the worker has no connection to its parent process")
         }
         do {
             switch job.kind {
@@ -71,7 +71,7 @@ public struct ConformanceWorker: Sendable {
         exit(0)
     }
 
-    private static func end(_ message: String) -> Never {
+    private static func exitWithError(_ message: String) -> Never {
         let line = Array("\(message)\n".utf8)
         _ = write(2, line, line.count)
         exit(64)
@@ -84,14 +84,14 @@ enum Mark: Equatable {
     case opening, opened
     /// Written before and after the store is closed.
     case closing, closed
-    /// Written before a batch is applied. `acknowledged` follows if `apply` returns, and `refused` if it throws.
+    /// Written before a batch is applied. `acknowledged` follows if `apply` returns, and `rejected` if it throws.
     case begin(Int)
     case acknowledged(Int)
-    case refused(Int, code: String)
+    case rejected(Int, code: String)
     /// Written before and after a round of reads.
     case reading, read
     /// The reopened store contained the state after this number of the workload's operations.
-    case shown(Int)
+    case recovered(Int)
     /// The backend violated the contract.
     case failed(String)
     /// A count or remark for the report.
@@ -107,10 +107,10 @@ enum Mark: Equatable {
         case .closed: "closed"
         case .begin(let batch): "begin \(batch)"
         case .acknowledged(let batch): "acknowledged \(batch)"
-        case .refused(let batch, let code): "refused \(batch) \(code)"
+        case .rejected(let batch, let code): "refused \(batch) \(code)"
         case .reading: "reading"
         case .read: "read"
-        case .shown(let operations): "shown \(operations)"
+        case .recovered(let operations): "shown \(operations)"
         case .failed(let message): "failed \(message.split(separator: "\n").joined(separator: "\u{2}"))"
         case .note(let message): "note \(message)"
         case .finished: "finished"
@@ -130,7 +130,7 @@ enum Mark: Equatable {
         case "finished": self = .finished
         case "shown":
             guard let operations = Int(rest) else { return nil }
-            self = .shown(operations)
+            self = .recovered(operations)
         case "failed": self = .failed(rest.split(separator: "\u{2}").joined(separator: "\n"))
         case "note": self = .note(rest)
         case "begin":
@@ -142,7 +142,7 @@ enum Mark: Equatable {
         case "refused":
             let parts = rest.split(separator: " ")
             guard parts.count == 2, let batch = Int(parts[0]) else { return nil }
-            self = .refused(batch, code: String(parts[1]))
+            self = .rejected(batch, code: String(parts[1]))
         default: return nil
         }
     }

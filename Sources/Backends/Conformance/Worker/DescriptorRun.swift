@@ -14,12 +14,12 @@ struct DescriptorRun {
             throw ConformanceFailure("cannot read the open file limit")
         }
         var state = ReferenceState()
-        var refusals = 0
+        var rejections = 0
         let spares = (0..<workload.batches.count).reversed()
         for (number, spare) in zip(workload.batches.indices, spares) {
-            state = try step(workload, number, state, spare, original, &refusals)
+            state = try step(workload, number, state, spare, original, &rejections)
         }
-        Mark.note("\(refusals) rejections").write()
+        Mark.note("\(rejections) rejections").write()
         Mark.finished.write()
     }
 
@@ -27,7 +27,7 @@ struct DescriptorRun {
     /// original limit.
     private func step(
         _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ original: rlimit,
-        _ refusals: inout Int
+        _ rejections: inout Int
     ) throws -> ReferenceState {
         let batch = workload.batches[number]
         let states = Workload.states(of: batch, after: state)
@@ -43,7 +43,7 @@ struct DescriptorRun {
                 throw ConformanceFailure("a read returned wrong data with \(spare) spare file descriptors")
             }
         } catch is StorageError {
-            refusals += 1
+            rejections += 1
         }
         try limit(original, spare: nil)
         let backend = try job.open(factory)

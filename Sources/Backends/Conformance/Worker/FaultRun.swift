@@ -32,7 +32,7 @@ struct FaultRun {
             for attempt in 1... {
                 let states = Workload.states(of: batch, after: state)
                 if let error = try apply(number, batch, backend) {
-                    backend = try checkAfterRefusal(backend, error.code, states, "batch \(number)")
+                    backend = try checkAfterRejection(backend, error.code, states, "batch \(number)")
                     guard attempt < 3 else {
                         throw ConformanceFailure(
                             Mistake.permanentError.explaining(
@@ -65,7 +65,7 @@ struct FaultRun {
             Mark.acknowledged(number).write()
             return nil
         } catch {
-            Mark.refused(number, code: error.code.rawValue).write()
+            Mark.rejected(number, code: error.code.rawValue).write()
             Mark.note("batch \(number): \(error)").write()
             return error
         }
@@ -73,7 +73,7 @@ struct FaultRun {
 
     /// Checks the store after a rejected batch, once the fault has cleared. Its content must be one of `states`. A
     /// poisoned store is reopened first.
-    private func checkAfterRefusal(
+    private func checkAfterRejection(
         _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ what: String
     ) throws -> any StorageBackend {
         let allowed = backend.capabilities.atomicBatches ? [states[0], states[states.count - 1]] : states
@@ -138,7 +138,7 @@ struct FaultRun {
             do {
                 return try job.open(factory)
             } catch {
-                Mark.refused(-1, code: error.code.rawValue).write()
+                Mark.rejected(-1, code: error.code.rawValue).write()
                 Mark.note("open: \(error)").write()
                 if attempt == 3 { throw ConformanceFailure("the store can no longer be opened: \(error)") }
             }

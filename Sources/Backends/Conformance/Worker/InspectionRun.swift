@@ -39,17 +39,17 @@ struct InspectionRun {
     private func compare(_ found: [Key: Record?], _ workload: Workload) throws {
         var closest = ""
         var state = ReferenceState()
-        var moments = [state]
+        var history = [state]
         for operation in workload.batches.joined() {
             state.apply(operation)
-            moments.append(state)
+            history.append(state)
         }
-        for moment in moments.reversed() {
-            guard let key = found.first(where: { $0.value != moment.records[$0.key] })?.key else { return }
+        for pastState in history.reversed() {
+            guard let key = found.first(where: { $0.value != pastState.records[$0.key] })?.key else { return }
             if closest.isEmpty {
                 closest =
                     "\(OperationText.quoted(key)) has \(ReferenceState.text(found[key] ?? nil)) instead of "
-                    + ReferenceState.text(moment.records[key])
+                    + ReferenceState.text(pastState.records[key])
             }
         }
         throw ConformanceFailure("these records match no state in the store's history; last difference: \(closest)")

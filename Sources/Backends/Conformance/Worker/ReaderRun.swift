@@ -15,7 +15,7 @@ struct ReaderRun {
         try Threads.run([
             {
                 defer { isDone.store(true, ordering: .releasing) }
-                try ReaderRun.marked {
+                try ReaderRun.markingFailure {
                     for (number, batch) in workload.batches.enumerated().dropFirst() {
                         Mark.begin(number).write()
                         try backend.apply(batch)
@@ -24,7 +24,7 @@ struct ReaderRun {
                 }
             },
             {
-                try ReaderRun.marked {
+                try ReaderRun.markingFailure {
                     let start = ContinuousClock.now
                     while !isDone.load(ordering: .acquiring) {
                         try ReaderRun.beginRound(after: ContinuousClock.now - start)
@@ -40,7 +40,7 @@ struct ReaderRun {
 
     /// Runs `body`, and writes a `failed` mark as soon as it throws, because the other thread may be waiting for this
     /// thread.
-    private static func marked(_ body: () throws -> Void) throws {
+    private static func markingFailure(_ body: () throws -> Void) throws {
         do {
             try body()
         } catch {

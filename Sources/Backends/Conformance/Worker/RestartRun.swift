@@ -12,12 +12,12 @@ struct RestartRun {
         let backend = try job.open(factory)
         let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.names)
         let operations = workload.batches.reduce(0) { $0 + $1.count }
-        guard let shown = (0...operations).first(where: { workload.state(afterOperations: $0) == found }) else {
+        guard let recovered = (0...operations).first(where: { workload.state(afterOperations: $0) == found }) else {
             throw ConformanceFailure("after a kill, the store reopened with content that it never had")
         }
-        Mark.shown(shown).write()
+        Mark.recovered(recovered).write()
         Mark.begin(workload.batches.count).write()
-        try backend.apply(workload.secondLife)
+        try backend.apply(workload.restartBatch)
         Mark.acknowledged(workload.batches.count).write()
         Mark.finished.write()
         // Exit without running deinitializers, because they would change the state on disk.

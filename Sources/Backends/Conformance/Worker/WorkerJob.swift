@@ -22,7 +22,7 @@ struct WorkerJob {
     }
 
     /// The first argument, which identifies a worker's command line.
-    static let word = "kv-conformance-worker"
+    static let subcommand = "kv-conformance-worker"
     var kind: Kind
     var type: String
     var directory: String
@@ -31,12 +31,12 @@ struct WorkerJob {
     var options: [String: OptionValue] = [:]
 
     var arguments: [String] {
-        [WorkerJob.word, kind.rawValue, type, directory, String(seed), isLong ? "long" : "short"]
+        [WorkerJob.subcommand, kind.rawValue, type, directory, String(seed), isLong ? "long" : "short"]
             + options.sorted { $0.key < $1.key }.map { "\($0.key)=\(WorkerJob.text($0.value))" }
     }
 
     /// Parses a job from the command line.
-    /// - Parameter arguments: the arguments after `WorkerJob.word`.
+    /// - Parameter arguments: the arguments after `WorkerJob.subcommand`.
     init?(_ arguments: [String]) {
         guard arguments.count >= 5, let kind = Kind(rawValue: arguments[0]), let seed = UInt64(arguments[3]) else {
             return nil

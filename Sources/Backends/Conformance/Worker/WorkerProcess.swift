@@ -23,20 +23,21 @@ final class WorkerProcess {
 
     /// The lock that is held while a process is spawned. Until its executable starts, the child has duplicates of all
     /// of this process's descriptors, so the child keeps the locks of any stores that are closed during that time.
-    fileprivate static let starting = Mutex<Void>(())
+    fileprivate static let spawnLock = Mutex<Void>(())
 
     let process: pid_t
-    private let gate: Int32
-    private let marks: String
+    private let startSocket: Int32
+    private let marksPath: String
     private let errorsPath: String
 
     /// Spawns the worker, and waits until it has started.
-    /// - Parameter scratch: a base path, to which `.marks` and `.errors` are appended for the worker's output files.
+    /// - Parameter scratch: a base path, to which `.marksPath` and `.errors` are appended for the worker's output
+    ///   files.
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
-        marks = scratch + ".marks"
+        marksPath = scratch + ".marks"
         errorsPath = scratch + ".errors"
         var ends: [Int32] = [-1, -1]
-        guard socketpair(AF_UNIX, WorkerProcess.stream, 0, &ends) == 0 else {
+        guard socketpair(AF_UNIX, WorkerProcess.streamSocketType, 0, &ends) == 0 else {
             throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -47,17 +48,17 @@ final class WorkerProcess {
         posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 2, errorsPath, O_WRONLY | O_CREAT | O_TRUNC, 0o600)
         posix_spawn_file_actions_addopen(
-            &actions, WorkerProcess.markDescriptor, marks, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
-        let words = [worker.executable] + worker.arguments + job.arguments
-        var pointers: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+            &actions, WorkerProcess.markDescriptor, marksPath, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND, 0o600)
+        let argv = [worker.executable] + worker.arguments + job.arguments
+        var pointers: [UnsafeMutablePointer<CChar>?] = argv.map { strdup($0) } + [nil]
         defer { for pointer in pointers { free(pointer) } }
-        var started: pid_t = 0
-        var hasBegun = true
-        let code = WorkerProcess.starting.withLock { _ in
-            let code = posix_spawn(&started, worker.executable, &actions, nil, &pointers, environ)
+        var pid: pid_t = 0
+        var hasStarted = true
+        let code = WorkerProcess.spawnLock.withLock { _ in
+            let code = posix_spawn(&pid, worker.executable, &actions, nil, &pointers, environ)
             close(ends[0])
-            if code == 0 { hasBegun = WorkerProcess.awaitStartup(ends[1], seconds: worker.startTimeoutSeconds) }
-            if !hasBegun { WorkerProcess.kill(started) }
+            if code == 0 { hasStarted = WorkerProcess.awaitStartup(ends[1], seconds: worker.startTimeoutSeconds) }
+            if !hasStarted { WorkerProcess.kill(pid) }
             return code
         }
         guard code == 0 else {
@@ -65,7 +66,7 @@ final class WorkerProcess {
             throw ConformanceFailure(
                 "cannot start the worker \(worker.executable): \(String(cString: strerror(code)))")
         }
-        guard hasBegun else {
+        guard hasStarted else {
             close(ends[1])
             throw ConformanceFailure(
                 """
@@ -74,16 +75,16 @@ final class WorkerProcess {
                 the command-line arguments
                 """)
         }
-        process = started
-        gate = ends[1]
+        process = pid
+        startSocket = ends[1]
     }
 
     /// Waits for the worker's first byte, because the worker's duplicates of this process's descriptors may still exist
     /// when `posix_spawn` returns.
     /// - Returns: whether the byte arrived before the timeout and before the worker exited.
-    private static func awaitStartup(_ gate: Int32, seconds: Int32) -> Bool {
+    private static func awaitStartup(_ startSocket: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
-        var wanted = pollfd(fd: gate, events: Int16(POLLIN), revents: 0)
+        var wanted = pollfd(fd: startSocket, events: Int16(POLLIN), revents: 0)
         var found: Int32
         repeat {
             let left = (deadline - ContinuousClock.now).components
@@ -91,23 +92,23 @@ final class WorkerProcess {
         } while found < 0 && errno == EINTR
         var byte: UInt8 = 0
         var count = 0
-        if found > 0 { repeat { count = read(gate, &byte, 1) } while count < 0 && errno == EINTR }
+        if found > 0 { repeat { count = read(startSocket, &byte, 1) } while count < 0 && errno == EINTR }
         return count == 1
     }
 
     deinit {
-        close(gate)
-        unlink(marks)
+        close(startSocket)
+        unlink(marksPath)
         unlink(errorsPath)
     }
 
-    private static let stream = Int32(SOCK_STREAM.rawValue)
+    private static let streamSocketType = Int32(SOCK_STREAM.rawValue)
 
     /// Lets the worker begin its job.
     func startJob() {
         var byte: UInt8 = 1
         // Ignore errors: if the worker has already exited, the code that waits for the worker detects the exit.
-        _ = send(gate, &byte, 1, Int32(MSG_NOSIGNAL))
+        _ = send(startSocket, &byte, 1, Int32(MSG_NOSIGNAL))
     }
 
     func kill() { WorkerProcess.kill(process) }
@@ -128,7 +129,7 @@ final class WorkerProcess {
 
     /// The marks written so far.
     var writtenMarks: [String] {
-        FileTree.content(marks).split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+        FileTree.content(marksPath).split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// The last lines of the worker's standard error, such as the message of a trap.
@@ -141,5 +142,5 @@ final class WorkerProcess {
 extension ConformanceWorker {
     /// Waits for workers that are being spawned, so that none still holds the lock of a store that was closed before
     /// this call.
-    package static func awaitStarts() { WorkerProcess.starting.withLock { _ in } }
+    package static func waitForSpawningWorkers() { WorkerProcess.spawnLock.withLock { _ in } }
 }

@@ -54,7 +54,7 @@ struct Workload {
     }
 
     /// The batch to apply when the store is reopened after its process was killed.
-    var secondLife: [StorageOperation] {
+    var restartBatch: [StorageOperation] {
         let keys = keys
         let version = Version(ballot: Ballot(counter: 1 << 19, node: NodeID(8)), sequence: 1)
         return [
@@ -69,14 +69,15 @@ struct Workload {
     private mutating func addFixedBatches() {
         batches.append([
             put("a", 10), put("b", 300), put("{t}1", 1), put("{t}2", 0), put("{u}1", 40),
-            .metadata(.node, "alpha", Array("node".utf8)), .metadata(.partition(named("{t}1").partition), "beta", [1]),
+            .metadata(.node, "alpha", Array("node".utf8)),
+            .metadata(.partition(makeKey("{t}1").partition), "beta", [1]),
         ])
         // Overwrites with longer and shorter values, and values that are larger than a page.
         batches.append([put("a", 5_000), put("b", 2), put("big", 70_000), put("{t}1", nil), put("/etc/x", 9)])
         batches.append([purge("b"), put("{t}1", 20), .metadata(.node, "alpha", nil), purge("absent")])
         // Enough small records that a backend may switch to another code path.
         batches.append((0..<36).map { put("many-\($0)", 20 + $0) })
-        let wiped = named("{t}1").partition
+        let wiped = makeKey("{t}1").partition
         batches.append([
             put("{t}3", 12), put("c", 700), .wipe(wiped), put("{t}4", 30),
             .metadata(.partition(wiped), "gamma", [7, 7]),
@@ -90,11 +91,11 @@ struct Workload {
         ])
     }
 
-    private func named(_ text: String) -> Key { Key(unchecked: Array(text.utf8)) }
+    private func makeKey(_ text: String) -> Key { Key(unchecked: Array(text.utf8)) }
 
     private mutating func put(_ text: String, _ length: Int?, old: Bool = false) -> StorageOperation {
         sequence += 1
-        let key = named(text)
+        let key = makeKey(text)
         let version = Version(ballot: Ballot(counter: old ? 0 : sequence, node: NodeID(2)), sequence: sequence)
         let value = length.map { bytes($0) }
         return .put(
@@ -104,7 +105,7 @@ struct Workload {
 
     private mutating func putOld(_ text: String, _ length: Int) -> StorageOperation { put(text, length, old: true) }
 
-    private func purge(_ text: String) -> StorageOperation { .purge(named(text).partition, named(text)) }
+    private func purge(_ text: String) -> StorageOperation { .purge(makeKey(text).partition, makeKey(text)) }
 
     /// Pseudorandom bytes, so that values differ between records and between positions.
     private func bytes(_ length: Int) -> [UInt8] {
@@ -124,10 +125,10 @@ struct Workload {
         case 10..<13: return put(name, nil)
         case 13..<16: return purge(name)
         case 16..<19:
-            let scope: MetadataScope = random.below(2) == 0 ? .node : .partition(named(name).partition)
+            let scope: MetadataScope = random.below(2) == 0 ? .node : .partition(makeKey(name).partition)
             let length = random.below(3) == 0 ? nil : random.below(100)
             return .metadata(scope, Workload.names[random.below(3)], length.map { [UInt8](repeating: 5, count: $0) })
-        default: return .wipe(named(name).partition)
+        default: return .wipe(makeKey(name).partition)
         }
     }
 }

@@ -11,7 +11,7 @@ package enum CompareDurability: Codable, Hashable, Sendable {
     case notChecked(String)
 
     /// Whether the backend may be ranked and recommended.
-    package var isEstablished: Bool { self == .builtIn || self == .passed }
+    package var isKnownDurable: Bool { self == .builtIn || self == .passed }
 
     /// The value in the JSON output.
     var status: String {
@@ -25,7 +25,7 @@ package enum CompareDurability: Codable, Hashable, Sendable {
     }
 
     /// A clause that explains why the backend is not recommended; `nil` if the backend is eligible.
-    var objection: String? {
+    var exclusionReason: String? {
         switch self {
         case .builtIn, .passed: nil
         case .notDurable: "it declares that it is not durable"

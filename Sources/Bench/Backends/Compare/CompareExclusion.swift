@@ -15,8 +15,8 @@ struct CompareExclusion {
 
     /// `nil` for a backend that is ranked.
     init?(_ row: CompareRow) {
-        guard let objection = row.durability.objection else { return nil }
-        let start = "\(row.candidate.name) is not ranked or recommended, because \(objection)"
+        guard let exclusionReason = row.durability.exclusionReason else { return nil }
+        let start = "\(row.candidate.name) is not ranked or recommended, because \(exclusionReason)"
         let detail = row.durability.detail.map { ": \(CompareExclusion.shortened($0))" } ?? ""
         let failure = row.failure.map { " It could not be measured: \(CompareExclusion.shortened($0))." } ?? ""
         summary = CompareText.printable("\(start).")

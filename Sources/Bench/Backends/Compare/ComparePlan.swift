@@ -54,6 +54,6 @@ struct CompareBatches {
 
     func overwrites(round: Int, _ workload: inout BenchWorkload) -> [[Int]] {
         workload.random = BenchRandom(seed: UInt64(2 * round + 1001))
-        return (0..<perRound).map { _ in workload.choice(size) }
+        return (0..<perRound).map { _ in workload.randomIndexes(size) }
     }
 }

@@ -29,7 +29,7 @@ package struct CompareRow: Sendable {
 /// in at least four fifths of the rounds, and by the metric's margin in the median round. Everything else is a tie.
 package enum CompareRanking {
     /// The rows that are ranked: those of backends that are known to be durable.
-    package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isEstablished) }
+    package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isKnownDurable) }
 
     /// The ranked rows that no other ranked row beats, in their original order. Several rows mean a tie.
     package static func best(at metric: CompareMetric, among all: [CompareRow]) -> [CompareRow] {

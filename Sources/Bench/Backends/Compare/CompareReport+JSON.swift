@@ -15,7 +15,7 @@ extension CompareReport {
             durability["reason"] = CompareExclusion(row)?.text
             return Document.Row(
                 name: row.candidate.name, backend: Document.Backend(row.candidate),
-                ranked: row.durability.isEstablished, durability: durability,
+                ranked: row.durability.isKnownDurable, durability: durability,
                 median: byMetric { row.median($0).map(whole) }, rounds: byMetric { row.samples[$0]?.map(whole) })
         }
         let workload = [

@@ -110,7 +110,7 @@ package struct CompareReport: Sendable {
 
     var snippet: String? { choice.map { "\"backend\": \($0.configuration)" } }
 
-    func mark(_ row: CompareRow) -> String { row.durability.isEstablished ? "" : CompareExclusion.mark }
+    func mark(_ row: CompareRow) -> String { row.durability.isKnownDurable ? "" : CompareExclusion.mark }
 
     func label(_ row: CompareRow) -> String { row.candidate.name + mark(row) }
 

@@ -81,12 +81,12 @@ public final class HeldLock: Sendable {
     /// Renews the lock until it is lost, and returns the reason. Returns `nil` if the task is cancelled.
     package func keep(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
         // Most locks are released before their first renewal, and stopping the tasks below would delay that.
-        guard await LockClaim.pause(until: renewalTime) else { return nil }
+        guard await LockClaim.sleepUnlessCancelled(until: renewalTime) else { return nil }
         return await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await self.renew(onRenewal) }
             // The deadline also applies while a request hangs.
             group.addTask {
-                while await LockClaim.pause(until: self.deadline) {
+                while await LockClaim.sleepUnlessCancelled(until: self.deadline) {
                     if ContinuousClock.now >= self.deadline { return self.overdueError }
                 }
                 return nil
@@ -117,7 +117,9 @@ public final class HeldLock: Sendable {
             } catch {
                 if !error.isCancelled { state.locked { $0.lastFailure = error } }
             }
-            guard await LockClaim.pause(until: max(renewalTime, .now + LockClaim.retryInterval)) else { return nil }
+            guard await LockClaim.sleepUnlessCancelled(until: max(renewalTime, .now + LockClaim.retryInterval)) else {
+                return nil
+            }
         }
     }
 

@@ -26,13 +26,13 @@ struct LockClaim: Sendable {
     let ttl: Duration
     let owner: [UInt8]
     /// The key of the preceding waiter's queue entry.
-    var ahead: String?
+    var predecessorKey: String?
     private(set) var isQueued = false
-    private let tail: String
+    private let tailKey: String
     private var ticket: [UInt8]?
 
     /// The TTL of this waiter's queue entry. It limits how long a crashed waiter delays the queue.
-    var placeTTL: Duration { min(ttl, .seconds(6)) }
+    var queueEntryTTL: Duration { min(ttl, .seconds(6)) }
 
     init(_ store: StoreClient, name: String, ttl: Duration, label: String?) throws(StoreError) {
         try HeldLock.validate(name: name, ttl: ttl, label: label)
@@ -40,13 +40,13 @@ struct LockClaim: Sendable {
         self.store = StoreClient(store, maximumTimeout: max(.seconds(1), ttl / 6))
         self.name = name
         self.ttl = ttl
-        tail = "\(name)/.queue{\(name)}"
+        tailKey = "\(name)/.queue{\(name)}"
         owner = Self.randomID() + Array(" \(label ?? Self.processLabel)".utf8)
     }
 
     func take(skippingQueue: Bool) async throws(StoreError) -> Attempt {
         var keys = [name]
-        if !skippingQueue, let queue = isQueued ? ahead : tail { keys.append(queue) }
+        if !skippingQueue, let queue = isQueued ? predecessorKey : tailKey { keys.append(queue) }
         while true {
             let sentAt = ContinuousClock.now
             let results = try await store.transaction(
@@ -81,20 +81,20 @@ struct LockClaim: Sendable {
     mutating func join() async throws(StoreError) {
         // After an unknown outcome, other waiters may be queued behind the old entry. Reusing that entry could form a
         // cycle.
-        let stale = leaving
+        let stale = dequeueOperations
         let ticket = Self.randomID()
         self.ticket = ticket
         // The get returns the previous tail. With compare-and-swap, each arrival would make all other arriving waiters
         // retry.
-        let last: Entry? = try await store.transaction(then: [.get(tail)] + entries(ticket) + stale).results[0].entry
+        let last: Entry? = try await store.transaction(then: [.get(tailKey)] + entries(ticket) + stale).results[0].entry
         isQueued = true
-        ahead = last.map { place($0.value) }
+        predecessorKey = last.map { queueEntryKey($0.value) }
     }
 
-    func keepPlace() async throws(StoreError) {
+    func refreshQueueEntry() async throws(StoreError) {
         guard let ticket else { return }
         let entries = entries(ticket)
-        try await store.transaction(if: [.value(tail, ticket)], then: entries, else: [entries[0]])
+        try await store.transaction(if: [.value(tailKey, ticket)], then: entries, else: [entries[0]])
     }
 
     /// Releases the lock and removes the queue entry. Cancellation aborts this, so a cancellable caller must use a
@@ -110,22 +110,22 @@ struct LockClaim: Sendable {
                 guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
                 if error.mayHaveHappened { mayHaveDeleted = true }
             }
-            await Self.pause(until: .now + Self.retryInterval)
+            await Self.sleepUnlessCancelled(until: .now + Self.retryInterval)
         }
     }
 
     /// - Returns: `false` if the task was cancelled.
-    @discardableResult static func pause(until end: ContinuousClock.Instant) async -> Bool {
+    @discardableResult static func sleepUnlessCancelled(until end: ContinuousClock.Instant) async -> Bool {
         do { try await Task.sleep(until: end) } catch { return false }
         return true
     }
 
     private func releaseOnce() async throws(StoreError) -> Bool {
-        let rest = leaving + [.get(tail)]
+        let rest = dequeueOperations + [.get(tailKey)]
         let done = try await store.transaction(if: [.value(name, owner)], then: [.delete(name)] + rest, else: rest)
         if let ticket, done.results.last?.entry?.value == ticket {
             do throws(StoreError) {
-                try await store.transaction(if: [.value(tail, ticket)], then: [.delete(tail)])
+                try await store.transaction(if: [.value(tailKey, ticket)], then: [.delete(tailKey)])
             } catch {
                 // The release is complete. A leftover tail blocks no waiter, and expires.
             }
@@ -133,12 +133,12 @@ struct LockClaim: Sendable {
         return done.isCommitted
     }
 
-    private var leaving: [BatchOperation] { ticket.map { [.delete(place($0))] } ?? [] }
+    private var dequeueOperations: [BatchOperation] { ticket.map { [.delete(queueEntryKey($0))] } ?? [] }
 
-    private func place(_ ticket: [UInt8]) -> String { tail + "/" + String(decoding: ticket, as: UTF8.self) }
+    private func queueEntryKey(_ ticket: [UInt8]) -> String { tailKey + "/" + String(decoding: ticket, as: UTF8.self) }
 
     private func entries(_ ticket: [UInt8]) -> [BatchOperation] {
-        [.put(place(ticket), owner, ttl: placeTTL), .put(tail, ticket, ttl: placeTTL)]
+        [.put(queueEntryKey(ticket), owner, ttl: queueEntryTTL), .put(tailKey, ticket, ttl: queueEntryTTL)]
     }
 
     private static func randomID() -> [UInt8] {

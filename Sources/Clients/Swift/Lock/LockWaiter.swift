@@ -36,7 +36,7 @@ struct LockWaiter {
                     if mayHaveWritten { _ = await Task { [claim] in await claim.release(retryingFor: .zero) }.value }
                     throw error
                 }
-                await LockClaim.pause(until: .now + LockClaim.retryInterval)
+                await LockClaim.sleepUnlessCancelled(until: .now + LockClaim.retryInterval)
             }
         }
     }
@@ -65,7 +65,7 @@ struct LockWaiter {
                 let remaining = Duration.seconds(Double(expiresAt) / 1_000 - Date().timeIntervalSince1970)
                 end = min(end, .now + max(Self.pollInterval, remaining))
             }
-            await awaitRemoval(of: claim.ahead ?? claim.name, until: end)
+            await awaitRemoval(of: claim.predecessorKey ?? claim.name, until: end)
             return nil
         }
     }
@@ -73,24 +73,24 @@ struct LockWaiter {
     private mutating func stayQueued(behind queue: Entry?) async throws(StoreError) {
         mayHaveWritten = true
         if claim.isQueued {
-            if queue == nil { claim.ahead = nil }
+            if queue == nil { claim.predecessorKey = nil }
             guard ContinuousClock.now >= refreshAt else { return }
-            try await claim.keepPlace()
+            try await claim.refreshQueueEntry()
         } else {
             try await claim.join()
             onQueued()
         }
-        refreshAt = .now + claim.placeTTL / 3
+        refreshAt = .now + claim.queueEntryTTL / 3
     }
 
     private func awaitRemoval(of key: String, until end: ContinuousClock.Instant) async {
         let store = claim.store
         await withTaskGroup(of: Void.self) { group in
-            group.addTask { _ = await LockClaim.pause(until: end) }
+            group.addTask { _ = await LockClaim.sleepUnlessCancelled(until: end) }
             group.addTask {
                 do throws(StoreError) { try await LockWaiter.watch(key, store) } catch {
                     // A proxy may not support watches, so poll. The next attempt reports any wider problem.
-                    await LockClaim.pause(until: .now + LockWaiter.pollInterval)
+                    await LockClaim.sleepUnlessCancelled(until: .now + LockWaiter.pollInterval)
                 }
             }
             await group.next()

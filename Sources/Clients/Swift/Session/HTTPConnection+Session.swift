@@ -11,9 +11,9 @@ extension HTTPConnection {
         var request = Request(.post, "/session", headers: headers, body: try Request.json(document), isWrite: true)
         var attempts = Attempts(within: limit)
         return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
-            var server = try await select(nil, isCautious: true, attempts)
+            var server = try await select(nil, requiresRecentResponse: true, attempts)
             // The session's `limit` already leaves time for another server.
-            server.leavesTime = false
+            server.reservesFailoverTime = false
             do throws(StoreError) {
                 return try await exchange(request, server, attempts) { reply throws(StoreError) in
                     try results(of: document.operations, in: reply)

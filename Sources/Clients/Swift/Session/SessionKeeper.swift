@@ -14,7 +14,7 @@ struct SessionKeeper: Sendable {
 
     /// The timeout of a renewal or delete. It is short enough that, if a node hangs, there is time for a full request
     /// to another node.
-    private var requestLimit: Duration { min(ttl / 4, connection.timeout / 2) }
+    private var requestTimeout: Duration { min(ttl / 4, connection.timeout / 2) }
 
     /// Marks overdue keys as lost and then reads the ledger, so that detecting a loss never depends on a timer or a
     /// response.
@@ -30,7 +30,7 @@ struct SessionKeeper: Sendable {
         await withDiscardingTaskGroup { group in
             while !ledger.read(\.isClosed) {
                 let (steps, next) = ledger.update { ($0.beginRenewals(.now), $0.nextRenewal) }
-                if !steps.isEmpty { group.addTask { _ = await send(steps, within: requestLimit) } }
+                if !steps.isEmpty { group.addTask { _ = await send(steps, within: requestTimeout) } }
                 await ledger.wait(until: next) { $0.isClosed || $0.nextRenewal != next }
             }
         }
@@ -44,7 +44,7 @@ struct SessionKeeper: Sendable {
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
             let steps = try ledger.update { $0.beginPuts(rest, .now) }.get()
             // A slow partition delays the receipts of all keys, which must arrive in time for a renewal.
-            let limit = min(ttl / 2, attempts.share(isWrite: true, leavesTime: true))
+            let limit = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
             // Cancelling the request would lose the receipts that are needed to delete the keys.
             let results = await Task { await send(steps, within: limit) }.value
             var errors: [StoreError] = steps.isEmpty ? [Self.busy] : []
@@ -55,10 +55,10 @@ struct SessionKeeper: Sendable {
                 let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isRetryable })
                     ?? errors.first
             else {
-                attempts.succeeded()
+                attempts.restartTimeout()
                 continue
             }
-            guard error.isRetryable, await attempts.pause() || Task.isCancelled else { throw error }
+            guard error.isRetryable, await attempts.backoff() || Task.isCancelled else { throw error }
         }
     }
 
@@ -71,14 +71,14 @@ struct SessionKeeper: Sendable {
         repeat {
             let steps = ledger.update { $0.beginDeletes(rest) }
             var errors: [StoreError] = []
-            for case .failed(let error) in await send(steps, within: min(requestLimit, attempts.left)) {
+            for case .failed(let error) in await send(steps, within: min(requestTimeout, attempts.remaining)) {
                 errors.append(error)
                 if !failure.mayHaveHappened { failure = error }
             }
             rest = ledger.read { rest.filter($0.needsDelete) }
             if rest.isEmpty { return nil }
             if !errors.isEmpty {
-                guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }), await attempts.pause()
+                guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }), await attempts.backoff()
                 else { break }
             }
             await waitForIdle(rest, until: attempts.deadline)

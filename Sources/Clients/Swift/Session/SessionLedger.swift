@@ -10,9 +10,9 @@ struct SessionLedger: Sendable {
     static let maximumValueBytes = 64 << 10
     /// The maximum bytes of keys and values in one request. As base64, this fits the smallest body limit that a cluster
     /// can have.
-    private static let requestBytes = 512 << 10
+    private static let maximumRequestBytes = 512 << 10
 
-    private struct Holding {
+    private struct HeldKey {
         var receipt: String
         /// When the key is considered lost: one TTL after the last confirmed write was sent.
         var deadline: Instant
@@ -26,7 +26,7 @@ struct SessionLedger: Sendable {
     }
 
     let ttl: Duration
-    private var holdings: [Key: Holding] = [:]
+    private var heldKeys: [Key: HeldKey] = [:]
     private(set) var busy: Set<Key> = []
     /// The lost keys, oldest first, and at most `maximumKeys`.
     private(set) var lost: [LostKey] = []
@@ -35,32 +35,32 @@ struct SessionLedger: Sendable {
     init(ttl: Duration) { self.ttl = ttl }
 
     /// The earliest time at which a key is lost unless it is renewed.
-    var deadline: Instant? { holdings.values.lazy.filter { !$0.isAbandoned }.map(\.deadline).min() }
+    var deadline: Instant? { heldKeys.values.lazy.filter { !$0.isAbandoned }.map(\.deadline).min() }
     var nextRenewal: Instant? { renewable.lazy.map(\.value.renewAt).min() }
 
-    private var renewable: [(key: Key, value: Holding)] {
-        isClosed ? [] : holdings.filter { !$0.value.isAbandoned && !busy.contains($0.key) }
+    private var renewable: [(key: Key, value: HeldKey)] {
+        isClosed ? [] : heldKeys.filter { !$0.value.isAbandoned && !busy.contains($0.key) }
     }
 
-    func holds(_ key: Key) -> Bool { holdings[key]?.isAbandoned == false }
-    func needsDelete(_ key: Key) -> Bool { holdings[key] != nil || busy.contains(key) }
+    func holds(_ key: Key) -> Bool { heldKeys[key]?.isAbandoned == false }
+    func needsDelete(_ key: Key) -> Bool { heldKeys[key] != nil || busy.contains(key) }
 
     mutating func expire(_ now: Instant) {
-        for key in holdings.filter({ $0.value.deadline <= now }).keys.sorted() { lose(key, .unconfirmed) }
+        for key in heldKeys.filter({ $0.value.deadline <= now }).keys.sorted() { markLost(key, .unconfirmed) }
     }
 
     /// Returns the puts of as many idle keys as fit in one request.
     mutating func beginPuts(_ values: [Key: [UInt8]], _ now: Instant) -> Result<[SessionStep], StoreError> {
         expire(now)
         guard !isClosed else { return .failure(StoreError(.invalid, "the session has ended; start another one")) }
-        guard busy.union(holdings.keys).union(values.keys).count <= Self.maximumKeys else {
+        guard busy.union(heldKeys.keys).union(values.keys).count <= Self.maximumKeys else {
             return .failure(StoreError(.invalid, "a session holds at most 1000 keys; use another session for the rest"))
         }
         var steps: [SessionStep] = []
         var bytes = 0
         for (key, value) in values.sorted(by: { $0.key < $1.key }) where !busy.contains(key) {
             bytes += key.bytes.count + value.count
-            if bytes > Self.requestBytes { break }
+            if bytes > Self.maximumRequestBytes { break }
             steps.append(SessionStep(key: key, action: .put(value)))
         }
         return .success(begin(steps))
@@ -80,12 +80,12 @@ struct SessionLedger: Sendable {
     /// Stops renewing the keys, and returns the deletes for the keys that have no request in flight.
     mutating func beginDeletes(_ keys: Set<Key>) -> [SessionStep] {
         for key in keys {
-            holdings[key]?.isAbandoned = true
+            heldKeys[key]?.isAbandoned = true
             if !isClosed { forgetLoss(of: key) }
         }
         return begin(
             keys.subtracting(busy).compactMap { key in
-                holdings[key].map { SessionStep(key: key, action: .delete(receipt: $0.receipt)) }
+                heldKeys[key].map { SessionStep(key: key, action: .delete(receipt: $0.receipt)) }
             })
     }
 
@@ -93,7 +93,7 @@ struct SessionLedger: Sendable {
     mutating func close(_ now: Instant) -> Set<Key> {
         expire(now)
         isClosed = true
-        return busy.union(holdings.keys)
+        return busy.union(heldKeys.keys)
     }
 
     mutating func finish(_ steps: [SessionStep], _ results: [SessionStep.Result], sentAt: Instant, _ now: Instant) {
@@ -103,11 +103,11 @@ struct SessionLedger: Sendable {
             busy.remove(step.key)
             switch (step.action, result) {
             case (.put, .held(let receipt)):
-                holdings[step.key] = confirmed(receipt, sentAt)
+                heldKeys[step.key] = confirmed(receipt, sentAt)
                 forgetLoss(of: step.key)
             case (.put, .failed(let error)) where error.mayHaveHappened:
-                holdings[step.key]?.failure = error
-                lose(step.key, .unconfirmed)
+                heldKeys[step.key]?.failure = error
+                markLost(step.key, .unconfirmed)
             case (.put, _): break
             default: finishConditional(step, result, sentAt: sentAt, now)
             }
@@ -117,31 +117,31 @@ struct SessionLedger: Sendable {
     private mutating func finishConditional(
         _ step: SessionStep, _ result: SessionStep.Result, sentAt: Instant, _ now: Instant
     ) {
-        guard var holding = holdings[step.key] else { return }
+        guard var heldKey = heldKeys[step.key] else { return }
         switch result {
         case .held(let receipt):
-            let before = holding
-            holding = confirmed(receipt, sentAt)
-            holding.isAbandoned = before.isAbandoned
-            holding.isInDoubt = before.isInDoubt && receipt == before.receipt
-        case .outdated(let receipt) where holding.isInDoubt:
-            holding.receipt = receipt
-            holding.isInDoubt = false
-            holding.isRetry = true
-            holding.renewAt = now
-        case .outdated, .replaced: return lose(step.key, .replaced)
-        case .gone, .deleted: return lose(step.key, .gone)
+            let before = heldKey
+            heldKey = confirmed(receipt, sentAt)
+            heldKey.isAbandoned = before.isAbandoned
+            heldKey.isInDoubt = before.isInDoubt && receipt == before.receipt
+        case .outdated(let receipt) where heldKey.isInDoubt:
+            heldKey.receipt = receipt
+            heldKey.isInDoubt = false
+            heldKey.isRetry = true
+            heldKey.renewAt = now
+        case .outdated, .replaced: return markLost(step.key, .replaced)
+        case .gone, .deleted: return markLost(step.key, .gone)
         case .failed(let error):
-            if case .renew = step.action, error.mayHaveHappened { holding.isInDoubt = true }
-            holding.failure = error
-            holding.isRetry = true
-            holding.renewAt = now + min(ttl / 20, .seconds(1))
+            if case .renew = step.action, error.mayHaveHappened { heldKey.isInDoubt = true }
+            heldKey.failure = error
+            heldKey.isRetry = true
+            heldKey.renewAt = now + min(ttl / 20, .seconds(1))
         }
-        holdings[step.key] = holding
+        heldKeys[step.key] = heldKey
     }
 
-    private func confirmed(_ receipt: String, _ sentAt: Instant) -> Holding {
-        Holding(receipt: receipt, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
+    private func confirmed(_ receipt: String, _ sentAt: Instant) -> HeldKey {
+        HeldKey(receipt: receipt, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
     }
 
     private mutating func begin(_ steps: [SessionStep]) -> [SessionStep] {
@@ -149,11 +149,11 @@ struct SessionLedger: Sendable {
         return steps.sorted { $0.key < $1.key }
     }
 
-    private mutating func lose(_ key: Key, _ reason: LostKey.Reason) {
-        guard let holding = holdings.removeValue(forKey: key), !holding.isAbandoned else { return }
+    private mutating func markLost(_ key: Key, _ reason: LostKey.Reason) {
+        guard let heldKey = heldKeys.removeValue(forKey: key), !heldKey.isAbandoned else { return }
         if lost.count == Self.maximumKeys { lost.removeFirst() }
         lost.append(
-            LostKey(key: key.description, reason: reason, cause: reason == .unconfirmed ? holding.failure : nil))
+            LostKey(key: key.description, reason: reason, cause: reason == .unconfirmed ? heldKey.failure : nil))
     }
 
     private mutating func forgetLoss(of key: Key) {

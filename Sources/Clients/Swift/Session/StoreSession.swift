@@ -73,9 +73,9 @@ public final class StoreSession: Sendable {
 
     /// Whether the key was put, and has not been deleted or reported lost. Sends no request.
     public func holds(_ key: String) -> Bool {
-        let place: Key
-        do { place = try Key(key) } catch { return false }
-        return keeper.current { $0.holds(place) }
+        let parsedKey: Key
+        do { parsedKey = try Key(key) } catch { return false }
+        return keeper.current { $0.holds(parsedKey) }
     }
 
     /// The last 1,000 lost keys that have not been put or deleted since, oldest first. Sends no request, so another

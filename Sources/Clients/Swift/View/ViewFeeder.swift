@@ -19,10 +19,12 @@ struct ViewFeeder: Sendable {
         while !Task.isCancelled {
             let position = state.update { $0.beginStream() }
             await run(until: { $0.needsNewStream }) { await readStream(after: position) }
-            let (hasWorked, isPlanned) = state.read { ($0.isCurrent || $0.position != position, $0.phase == .listed) }
+            let (hasProgressed, isPlanned) = state.read {
+                ($0.isCurrent || $0.position != position, $0.phase == .listed)
+            }
             state.update { $0.endStream() }
-            if hasWorked { attempts.succeeded() }
-            if !isPlanned { _ = await attempts.pauseIgnoringDeadline() }
+            if hasProgressed { attempts.restartTimeout() }
+            if !isPlanned { _ = await attempts.backoffIgnoringDeadline() }
         }
     }
 
@@ -59,7 +61,7 @@ struct ViewFeeder: Sendable {
                 cursor = page.cursor ?? ""
             } catch {
                 state.update { $0.failed(error) }
-                _ = await attempts.pauseIgnoringDeadline()
+                _ = await attempts.backoffIgnoringDeadline()
             }
         }
     }

@@ -9,7 +9,7 @@ import KVProtocols
 package struct Advice {
     typealias Command = AdviceDocument.Command
 
-    package static let pointer = "kv status shows the steps"
+    package static let statusHint = "kv status shows the steps"
     private static let maximumURLs = 3
 
     let view: ClusterView
@@ -147,7 +147,7 @@ package struct Advice {
     // MARK: Without a cluster map
 
     /// The steps to show when no process responds to `kv status`.
-    package static var withoutResponse: [AdviceDocument] {
+    package static var stepsWithoutResponse: [AdviceDocument] {
         let commands: [Command] = [
             command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
         ]
@@ -205,8 +205,8 @@ package struct Advice {
         "\(settings.isSecured ? "https" : "http")://\(address)"
     }
 
-    static func command(_ words: [String], on node: NodeInfo? = nil) -> Command {
-        Command((["kv"] + words).map(Wording.shellWord).joined(separator: " "), on: node?.name)
+    static func command(_ argv: [String], on node: NodeInfo? = nil) -> Command {
+        Command((["kv"] + argv).map(Wording.shellWord).joined(separator: " "), on: node?.name)
     }
 
     static func list(_ names: [String]) -> String { names.joined(separator: ", ") }

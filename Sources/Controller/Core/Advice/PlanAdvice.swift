@@ -26,20 +26,20 @@ package struct PlanAdvice {
 
     /// The nodes to stop that are no longer in the map, and are listed by ID, as in `node 3`. A node name never
     /// contains a space.
-    private var numbered: [String] { plan.mustBeOff.filter { $0.contains(" ") } }
+    private var unnamedNodes: [String] { plan.nodesToStop.filter { $0.contains(" ") } }
 
     /// Explains the nodes to stop that have no name, if there are any.
-    package var remarkOnNumbers: String? {
-        guard !numbered.isEmpty else { return nil }
+    package var noteOnUnnamedNodes: String? {
+        guard !unnamedNodes.isEmpty else { return nil }
         return
-            "\(Advice.list(numbered)): a number is the former ID of a node that was replaced or removed. It is stopped "
+            "\(Advice.list(unnamedNodes)): a number is the former ID of a node that was replaced or removed. It is stopped "
             + "unless a process runs on that node's old data"
     }
 
     /// The command-line options that confirm exactly this plan.
     var confirmation: [String] {
         guard plan.incomplete.isEmpty else { return ["--accept-loss"] + (plan.plan.map { ["--plan", $0] } ?? []) }
-        return Self.option("stopped", plan.mustBeOff)
+        return Self.option("stopped", plan.nodesToStop)
     }
 
     package var applyCommand: String { Self.recover(["--yes"] + confirmation + Self.choices(request)).run }
@@ -51,16 +51,16 @@ package struct PlanAdvice {
         var steps: [AdviceDocument] = []
         if plan.assumption != nil {
             var next: RecoveryRequest = request
-            next.restored = names(in: [.responded, .putBack])
+            next.restored = names(in: [.responded, .restoredFromCopy])
             steps.append(
                 AdviceDocument(
                     when: .areOutdated, names(in: [.responded]), "If that is not so, plan with this command instead",
                     [Self.recover(Self.choices(next))]))
         }
         let text: String =
-            plan.mustBeOff.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
-        let named: [String] = plan.mustBeOff.filter { !numbered.contains($0) }
-        let remark: String = remarkOnNumbers.map { " (\($0))" } ?? ""
+            plan.nodesToStop.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
+        let named: [String] = plan.nodesToStop.filter { !unnamedNodes.contains($0) }
+        let remark: String = noteOnUnnamedNodes.map { " (\($0))" } ?? ""
         return steps + [AdviceDocument(when: .areStopped, named, text + remark, [AdviceDocument.Command(applyCommand)])]
     }
 

@@ -12,7 +12,7 @@ struct StatusAdvice {
     let reasons: [Reason]
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
-    let alarmed: [String]
+    let alarmedNodes: [String]
     /// See `ForeignProcesses.divergedNames`.
     let diverged: [String]
 
@@ -36,7 +36,7 @@ struct StatusAdvice {
             return steps + (needsRecovery ? [Advice.plan(without: down.map(\.name))] : [])
         }
         guard hasController else { return steps }
-        if !alarmed.isEmpty { steps.append(Advice.acknowledge(alarmed)) }
+        if !alarmedNodes.isEmpty { steps.append(Advice.acknowledge(alarmedNodes)) }
         let lost: [Int] = RestoreReport.unrestored(view.state.lost, wall: wall)
         if !lost.isEmpty { steps.append(Advice.restore(lost)) }
         let removable: [NodeRecord] = down.prefix(Self.maximumNodes).filter {

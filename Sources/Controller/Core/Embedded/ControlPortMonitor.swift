@@ -30,7 +30,7 @@ struct ControlPortMonitor {
     /// The peers that cannot reach the control port. Empty unless they are the majority of the connected peers.
     var blocked: [NodeID] { tenure.blocked }
 
-    mutating func hear(_ node: NodeID) {
+    mutating func recordHeartbeat(_ node: NodeID) {
         tenure.silence[node] = nil
         tenure.exempt.remove(node)
     }

@@ -19,10 +19,10 @@ package actor EmbeddedController {
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
     /// - Parameters:
-    ///   - mayFound: whether this node creates the cluster if none of the configured nodes belongs to one.
+    ///   - mayCreateCluster: whether this node creates the cluster if none of the configured nodes belongs to one.
     ///   - transfer: makes the node transfer leadership of the system partition to the given replica.
     package init(
-        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
+        name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
         transfer: @escaping @Sendable (NodeID) -> Void
     ) {
         self.system = system
@@ -30,7 +30,8 @@ package actor EmbeddedController {
             system.status
         }
         core = EmbeddedCore(
-            name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system,
+            name: name, settings: settings, mayCreateCluster: mayCreateCluster, system: system, logger: logger,
+            clock: .system,
             transfer: transfer
         ) { SystemRandomNumberGenerator() }
     }
@@ -61,8 +62,8 @@ package actor EmbeddedController {
         isLeading.load(ordering: .relaxed) && !executor.isStalled && system.status.term != nil
     }
 
-    /// See `Heartbeat.hearsCluster`.
-    package var hearsCluster: Bool { core.hearsCluster }
+    /// See `Heartbeat.hasDetectedCluster`.
+    package var hasDetectedCluster: Bool { core.hasDetectedCluster }
 
     /// See `Heartbeat.dropClaimants`. Every heartbeat needs this value, so it does not wait for the controller's queue.
     nonisolated package var dropClaimants: [String] { claimants.locked { $0 } }
@@ -78,12 +79,12 @@ package actor EmbeddedController {
     /// creates the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
     nonisolated package func heartbeat(_ heartbeat: Heartbeat) async throws(ControllerError) -> HeartbeatReply {
-        if !isActive { await standby.hear(heartbeat) }
+        if !isActive { await standby.recordHeartbeat(heartbeat) }
         guard !executor.isStalled else { throw .notActive }
-        return try await judge(heartbeat)
+        return try await handle(heartbeat)
     }
 
-    private func judge(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+    private func handle(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         defer { isLeading.store(core.isLeading, ordering: .relaxed) }
         return try core.heartbeat(heartbeat)
     }

@@ -16,7 +16,7 @@ package final class EmbeddedCore {
 
     /// The backoff after a takeover that blocked for at least this long and then failed. Without a backoff, each
     /// waiting call would retry the takeover, and calls would queue up without bound.
-    private static let takeoverPauseMilliseconds: Int = 1_000
+    private static let takeoverBackoffMilliseconds: Int = 1_000
 
     private let name: String
     private let settings: ControllerSettings
@@ -27,7 +27,7 @@ package final class EmbeddedCore {
     private let makeRandom: () -> any RandomNumberGenerator
     private var role = Role.idle
     private var founding: Founding
-    private var port = ControlPortMonitor()
+    private var portMonitor = ControlPortMonitor()
     /// The core that is running a recovery. It takes precedence over `role`, because the recovery's fence ends all
     /// leadership.
     private var recovering: ControllerCore?
@@ -35,14 +35,14 @@ package final class EmbeddedCore {
     private var seedMap: ClusterMap?
     /// The cluster ID in each peer's heartbeats, by node name. It lets a node without data recover the cluster of its
     /// peers.
-    private var peersClusters: [String: UInt64] = [:]
+    private var peerClusterIDs: [String: UInt64] = [:]
     private var claimants = Claimants()
     private var loggedFailure: String?
     private var nextTakeover: Int = .min
     private var nextWaitingNotice: Int
 
     package init(
-        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
+        name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
         clock: ControllerClock, transfer: @escaping (NodeID) -> Void,
         makeRandom: @escaping () -> any RandomNumberGenerator
     ) {
@@ -53,7 +53,7 @@ package final class EmbeddedCore {
         self.logger = logger
         self.clock = clock
         self.makeRandom = makeRandom
-        founding = Founding(settings, isFounder: mayFound)
+        founding = Founding(settings, isFounder: mayCreateCluster)
         nextWaitingNotice = clock.monotonic() + 3_000
     }
 
@@ -78,8 +78,8 @@ package final class EmbeddedCore {
     /// Whether a controller was running after the last call of `active`. Unlike `active`, this never blocks.
     var isLeading: Bool { if case .leading = role { true } else { false } }
 
-    /// See `Heartbeat.hearsCluster`.
-    package var hearsCluster: Bool { founding.hearsCluster(now: clock.monotonic()) }
+    /// See `Heartbeat.hasDetectedCluster`.
+    package var hasDetectedCluster: Bool { founding.hasDetectedCluster(now: clock.monotonic()) }
     /// See `Heartbeat.dropClaimants`.
     package var dropClaimants: [String] { claimants.names(now: clock.monotonic()) }
 
@@ -94,7 +94,7 @@ package final class EmbeddedCore {
 
     /// Performs the periodic work. Call it every 100 ms.
     package func tick() {
-        if case let status = system.status, status.term == nil, status.leader != nil { port.endTenure() }
+        if case let status = system.status, status.term == nil, status.leader != nil { portMonitor.endTenure() }
         guard recovering == nil else { return }
         logAwaitedNodes()
         do throws(ControllerError) {
@@ -117,19 +117,19 @@ package final class EmbeddedCore {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
-        founding.hear(heartbeat, now: clock.monotonic())
+        founding.recordHeartbeat(heartbeat, now: clock.monotonic())
         if heartbeat.isCopy == true {
             guard recovering == nil, let core = active() else { throw .notActive }
-            return try judge(heartbeat, by: core)
+            return try handle(heartbeat, by: core)
         }
         guard !reportsDrop(heartbeat) else { throw .notActive }
         if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
-            port.hear(heartbeat.node)
+            portMonitor.recordHeartbeat(heartbeat.node)
         }
         if heartbeat.mapEpoch > 0,
-            peersClusters.count < ControllerSettings.maximumNodes || settings.nodes.contains(heartbeat.name)
+            peerClusterIDs.count < ControllerSettings.maximumNodes || settings.nodes.contains(heartbeat.name)
         {
-            peersClusters[heartbeat.name] = heartbeat.cluster
+            peerClusterIDs[heartbeat.name] = heartbeat.cluster
         }
         if let recovering {
             // The recovering core's state may be stale, so it sends only the recovery's requests.
@@ -137,19 +137,19 @@ package final class EmbeddedCore {
             reply.ballot = .zero
             return reply.fence == nil ? MapRelay.hold(heartbeat) : reply
         }
-        if let core = active() { return try judge(heartbeat, by: core) }
+        if let core = active() { return try handle(heartbeat, by: core) }
         let status = system.status
         // A node that is still connected has not changed its address, so a different address would belong to a copy of
         // the node.
         if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
-            system.notePeer(heartbeat)
+            system.recordPeerAddress(heartbeat)
         }
         // The founder, the node that creates the cluster, shares the first map only after saving it. If the founder
         // lost a shared map in a crash, it could not make the nodes without that map wait for it.
         let isPrivate = founding.isPossible && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
         guard founding.isPossible else { throw .notActive }
-        return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
+        return seedMap == nil ? try createCluster(with: heartbeat) : MapRelay.hold(heartbeat)
     }
 
     /// Returns whether the sender has dropped this node in a recovery, and if so, records that. No controller on this
@@ -162,7 +162,7 @@ package final class EmbeddedCore {
         // A member that had dropped this node would reject links to it. If the member is still connected, the sender
         // may therefore be a copy of that member.
         if map.isWitness(heartbeat), !status.connected.contains(heartbeat.node) {
-            system.noteDrop(of: me, by: heartbeat.node)
+            system.recordDrop(of: me, by: heartbeat.node)
         } else {
             claimants.note(heartbeat.name, now: clock.monotonic())
         }
@@ -182,16 +182,16 @@ package final class EmbeddedCore {
     private func checkControlPort(for core: ControllerCore) {
         guard let map = core.clusterMap, let me = map.node(named: name) else { return }
         let (limits, now) = (core.view.detector.limits, clock.monotonic())
-        port.step(connected: system.status.connected, limits: limits, now: now)
-        core.note(controlPort: port, of: me)
+        portMonitor.step(connected: system.status.connected, limits: limits, now: now)
+        core.note(controlPort: portMonitor, of: me)
         let members = map.system?.members ?? []
-        if let successor = port.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
+        if let successor = portMonitor.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
             core.flush()
             transfer(successor)
         }
     }
 
-    private func judge(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
+    private func handle(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
         // A newer map should raise an alarm only if no other controller has taken over.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
@@ -222,8 +222,8 @@ package final class EmbeddedCore {
             (role, loggedFailure) = (.leading(core, persistence), nil)
             return core
         } catch {
-            if clock.monotonic() - begunAt >= Self.takeoverPauseMilliseconds {
-                nextTakeover = clock.monotonic() + Self.takeoverPauseMilliseconds
+            if clock.monotonic() - begunAt >= Self.takeoverBackoffMilliseconds {
+                nextTakeover = clock.monotonic() + Self.takeoverBackoffMilliseconds
             }
             // Losing an election is routine.
             if persistence.revocation == nil { report(error) }
@@ -260,7 +260,7 @@ package final class EmbeddedCore {
             metadata: ["nodes": "\(founding.awaited.joined(separator: ", "))"])
     }
 
-    private func found(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+    private func createCluster(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         if case .idle = role, founding.isDue(now: clock.monotonic()) {
             role = .founding(try makeCore(VolatileState(), mode: .founding))
         }
@@ -287,18 +287,18 @@ package final class EmbeddedCore {
             return nil
         }
         guard document.done else {
-            if core.view.settings.mode == .standIn { try requireWholeView(for: document) }
+            if core.view.settings.mode == .standIn { try requireCompleteView(for: document) }
             return document
         }
         stepDown()
-        let responders = document.nodes.filter { [.responded, .putBack].contains($0.state) }.map(\.name)
+        let responders = document.nodes.filter { [.responded, .restoredFromCopy].contains($0.state) }.map(\.name)
         seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
         return document
     }
 
     /// Throws if the plan lacks a peer that is connected to this node, because a plan must not count the data of a
     /// running peer as lost. A connected peer that sends no heartbeats here has probably found a controller.
-    private func requireWholeView(for plan: RecoveryDocument) throws(ControllerError) {
+    private func requireCompleteView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
         let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }
         let missed: [String] = plan.nodes.filter { $0.state == .silent && linked.contains($0.name) }.map(\.name)
@@ -314,8 +314,8 @@ package final class EmbeddedCore {
 
     /// Creates a core that can commit only a recovery.
     private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
-        let names: [String] = request.included + settings.nodes + peersClusters.keys.sorted()
-        let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peersClusters[$0] }
+        let names: [String] = request.included + settings.nodes + peerClusterIDs.keys.sorted()
+        let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peerClusterIDs[$0] }
             .first
         var state = VolatileState()
         if let map = seedMap ?? system.status.map {

@@ -29,8 +29,8 @@ struct Founding {
     private let expectsCluster: Bool
     /// How long to wait for heartbeats from an existing cluster, in milliseconds. It is long enough for a node's search
     /// for its controller to time out and restart.
-    private let wait: Int
-    private var earliest: Int = 0
+    private let discoveryMilliseconds: Int
+    private var earliestCreation: Int = 0
     /// `member` is the last node of an existing cluster that sent a heartbeat here. `witness` is the last node that
     /// reported receiving such a heartbeat.
     private var member: (name: String, at: Int)?
@@ -41,7 +41,7 @@ struct Founding {
         isAllowed = settings.allowsBootstrap
         expectsCluster = settings.expectsCluster
         isCandidate = isFounder && !expectsCluster && !settings.nodes.isEmpty
-        wait = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
+        discoveryMilliseconds = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
     var isPossible: Bool { isCandidate && isAllowed }
@@ -50,7 +50,9 @@ struct Founding {
     var awaited: [String] { isCandidate ? missing : [] }
 
     /// Whether this node has seen no sign of an existing cluster.
-    func mayBeNew(now: Int) -> Bool { !expectsCluster && member == nil && witness.map { now >= $0.at + wait } ?? true }
+    func mayBeNew(now: Int) -> Bool {
+        !expectsCluster && member == nil && witness.map { now >= $0.at + discoveryMilliseconds } ?? true
+    }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
     mutating func allow(now: Int) -> BootstrapProgress {
@@ -60,21 +62,21 @@ struct Founding {
         return BootstrapProgress(wasAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waiting)
     }
 
-    func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
+    func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliestCreation }
 
     /// Whether a node of an existing cluster has recently sent a heartbeat here. That cluster may reach only this node,
     /// which must then notify the founder.
-    func hearsCluster(now: Int) -> Bool { member.map { now < $0.at + wait } ?? false }
+    func hasDetectedCluster(now: Int) -> Bool { member.map { now < $0.at + discoveryMilliseconds } ?? false }
 
     /// Why no cluster is created even if all configured nodes are running.
     func obstacle(now: Int) -> String? {
         let fix: String = "so no new cluster is created"
         if let member { return "It has received heartbeats from \(member.name) of an existing cluster, \(fix)" }
-        if let witness, now < witness.at + wait {
+        if let witness, now < witness.at + discoveryMilliseconds {
             return "\(witness.name) knows of an existing cluster, \(fix)"
         }
         if expectsCluster { return Bootstrap.belongsToCluster("this node") }
-        return isAllowed ? nil : Bootstrap.forbidden
+        return isAllowed ? nil : Bootstrap.forbiddenMessage
     }
 
     var error: ControllerError {
@@ -84,17 +86,19 @@ struct Founding {
             "A new cluster is created when all configured nodes are running. Start \(missing.joined(separator: ", ")).")
     }
 
-    mutating func hear(_ heartbeat: Heartbeat, now: Int) {
+    mutating func recordHeartbeat(_ heartbeat: Heartbeat, now: Int) {
         if heartbeat.mapEpoch > 0 {
             member = (heartbeat.name, now)
             end()
         }
         // A report from another node only postpones cluster creation, because the reported cluster may be just a first
         // map that the founder has lost in a crash.
-        if heartbeat.hearsCluster == true, isCandidate { (witness, earliest) = ((heartbeat.name, now), now + wait) }
+        if heartbeat.hasDetectedCluster == true, isCandidate {
+            (witness, earliestCreation) = ((heartbeat.name, now), now + discoveryMilliseconds)
+        }
         guard missing.contains(heartbeat.name) else { return }
         missing.removeAll { $0 == heartbeat.name }
-        earliest = now + wait
+        earliestCreation = now + discoveryMilliseconds
     }
 
     mutating func end() { isCandidate = false }

@@ -27,9 +27,9 @@ struct SystemReport {
 
     /// See `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it,
     /// because until then they cannot elect a controller without the previous replicas.
-    func isMoving(_ memory: HealthHistory) -> Bool {
+    func isMoving(_ history: HealthHistory) -> Bool {
         guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
-        let epoch: UInt64 = memory.epoch(ofSystemIn: map)
+        let epoch: UInt64 = history.epoch(ofSystemIn: map)
         if system.isJoint || system.members.contains(where: { canVote($0) && view.reports[$0]?.mapEpoch ?? 0 < epoch })
         {
             return true

@@ -21,7 +21,8 @@ struct AuditEvents {
         let isKnown = store.events.eventLog.events.contains { $0.audit?.id == record.id }
         guard map.level >= ClusterLevel.auditEvents, !isKnown else { return true }
         var audit = ClusterEvent.Audit(
-            id: record.id, time: ControllerClock.text(ofWall: Int(min(record.timeMs, CounterRange.lastSecond * 1_000))),
+            id: record.id,
+            time: ControllerClock.text(ofWall: Int(min(record.timeMs, CounterRange.maximumUnixSeconds * 1_000))),
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
         store.events.append(audit, Self.message(of: record))

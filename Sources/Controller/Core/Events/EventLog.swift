@@ -89,7 +89,7 @@ extension ClusterEvent {
 
 extension ClusterEvent.Kind {
     /// The name of the event kind in log lines.
-    var words: String {
+    var logName: String {
         switch self {
         case .rereplicationStarted: "re-replication started"
         case .rereplicationFinished: "re-replication finished"

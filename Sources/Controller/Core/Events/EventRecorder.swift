@@ -35,6 +35,6 @@ final class EventRecorder {
             event.severity == .info ? .notice : event.severity == .warning ? .warning : .error
         var metadata: Logger.Metadata = ["kv.event": "\(event.id)"]
         if let node = event.node { metadata["kv.node"] = "\(node)" }
-        logger.log(level: level, "\(event.kind.words): \(event.message)", metadata: metadata)
+        logger.log(level: level, "\(event.kind.logName): \(event.message)", metadata: metadata)
     }
 }

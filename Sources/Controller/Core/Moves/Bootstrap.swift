@@ -5,7 +5,7 @@ import Logging
 
 /// Creates the first cluster map.
 struct Bootstrap {
-    static let forbidden: String =
+    static let forbiddenMessage: String =
         "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories, or run kv "
         + "bootstrap to create an empty cluster"
 
@@ -22,11 +22,11 @@ struct Bootstrap {
         if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
         // With an embedded controller, `Founding` handles these reports.
         if view.settings.mode == .separate,
-            let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hearsCluster == true })
+            let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hasDetectedCluster == true })
         {
             return Self.belongsToCluster(node.name)
         }
-        return view.settings.allowsBootstrap || isRequested ? nil : Self.forbidden
+        return view.settings.allowsBootstrap || isRequested ? nil : Self.forbiddenMessage
     }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.

@@ -53,7 +53,7 @@ struct ClusterChanges {
             store.events.logger.debug("policy change postponed", metadata: ["reason": "\(error)"])
             return
         }
-        store.events.log(.policyChanged, .info, "The policy is changing to \(PolicyStatus.words(policy))")
+        store.events.log(.policyChanged, .info, "The policy is changing to \(PolicyStatus.describe(policy))")
     }
 
     func finishUpgrade() throws(ControllerError) {

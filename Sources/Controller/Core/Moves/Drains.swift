@@ -34,7 +34,7 @@ struct Drains {
         }
         // The node was reported as safe to stop, so it may have been stopped without the controller noticing yet.
         if node.isDrained { monitor.expectStop(of: node.id) }
-        let held = monitor.view.holding(node.id)
+        let held = monitor.view.replicaCount(node.id)
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
         let metrics = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }
         store.events.log(
@@ -68,7 +68,7 @@ struct Drains {
             try remove(name, afterStop: true)
             let node = try monitor.view.member(name)
             if node.isDrained { return Departure(.drained) }
-            return Departure(.draining, "it still has \(Wording.partitions(monitor.view.holding(node.id)))")
+            return Departure(.draining, "it still has \(Wording.partitions(monitor.view.replicaCount(node.id)))")
         } catch {
             // After any error but `.conflict`, the request may have been saved, and the next heartbeat repeats it.
             return Departure(error.code == .conflict ? .rejected : .draining, error.message)
@@ -81,7 +81,7 @@ struct Drains {
         record.isRemoved = true
         try store.commit { [record] state, map in
             state.nodes.append(record)
-            map?.forgetDropped(name)
+            map?.removeDropped(name)
         }
         store.events.log(.nodeRemoved, .info, "\(name) was removed from the cluster", node: name)
     }

@@ -2,7 +2,7 @@ import KVProtocols
 
 /// Tracks the nodes that an operator is about to stop, and whose leadership is transferred to their peers.
 struct Handovers {
-    private struct Yield: Hashable {
+    private struct Transfer: Hashable {
         /// The node's boot counter when the transfer was requested. The request applies until a new process reports a
         /// higher counter.
         var boot: UInt64
@@ -11,15 +11,16 @@ struct Handovers {
         var sendsClientsAway = false
     }
 
-    private static let yieldMilliseconds = 600_000
+    private static let transferLifetimeMilliseconds = 600_000
 
-    private var yielding: [NodeID: Yield] = [:]
+    private var yielding: [NodeID: Transfer] = [:]
 
     mutating func begin(_ node: NodeRecord, _ view: ClusterView) {
         let active = nodes(view)
         yielding = yielding.filter { active.contains($0.key) }
         let isReady = active.contains(node.id) && view.reports[node.id]?.leading.isEmpty == true
-        yielding[node.id] = Yield(boot: node.boot, until: view.now + Self.yieldMilliseconds, sendsClientsAway: isReady)
+        yielding[node.id] = Transfer(
+            boot: node.boot, until: view.now + Self.transferLifetimeMilliseconds, sendsClientsAway: isReady)
     }
 
     func nodes(_ view: ClusterView) -> Set<NodeID> {

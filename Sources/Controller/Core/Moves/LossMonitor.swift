@@ -14,7 +14,7 @@ struct LossMonitor {
         alarm = LossAlarm(acknowledged: store.state.acknowledged)
     }
 
-    mutating func watchForLosses(_ view: ClusterView, now: Int) {
+    mutating func updateAlarm(_ view: ClusterView, now: Int) {
         guard let map = view.clusterMap else { return }
         // The set of nodes with replicas is needed only while a node is down.
         let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
@@ -29,9 +29,10 @@ struct LossMonitor {
                 losses.append(LossAlarm.Loss(node: record.id, since: status.since))
             }
         }
-        let unheard = Set(view.state.members.map(\.id).filter { view.reports[$0] == nil && view.detector.isLive($0) })
-        let change = alarm.step(losses: losses, total: total, unheard: unheard)
-        keepAcknowledged()
+        let withoutHeartbeat = Set(
+            view.state.members.map(\.id).filter { view.reports[$0] == nil && view.detector.isLive($0) })
+        let change = alarm.step(losses: losses, total: total, withoutHeartbeat: withoutHeartbeat)
+        saveAcknowledged()
         switch change {
         case .raised(let nodes):
             alarmedAt = now
@@ -79,7 +80,7 @@ struct LossMonitor {
     }
 
     /// Stores the acknowledged failures, so that a restart does not raise their alarm again.
-    private func keepAcknowledged() {
+    private func saveAcknowledged() {
         guard store.state.acknowledged != alarm.acknowledged else { return }
         store.commitLater { $0.acknowledged = alarm.acknowledged }
     }

@@ -7,7 +7,7 @@ struct MoveScheduler {
     var space = SpaceEstimator()
     private var planner: MovePlanner
     /// The last input for which the planner returned no steps.
-    private var idlePlan: MovePlanner.Input?
+    private var idleInput: MovePlanner.Input?
     private let store: StateStore
 
     init(settings: ControllerSettings, store: StateStore) {
@@ -25,14 +25,14 @@ struct MoveScheduler {
     var waiting: Int { planner.waiting }
     var shortage: SpaceShortage { planner.shortage }
 
-    func isIdle(_ input: MovePlanner.Input?) -> Bool { idlePlan != nil && idlePlan == input }
+    func isIdle(_ input: MovePlanner.Input?) -> Bool { idleInput != nil && idleInput == input }
 
     /// - Returns: the committed steps.
     mutating func planMoves(_ input: MovePlanner.Input) -> [MovePlanner.Step] {
-        guard !store.isReadOnly, input != idlePlan else { return [] }
+        guard !store.isReadOnly, input != idleInput else { return [] }
         let steps = planner.plan(input)
         guard !steps.isEmpty else {
-            idlePlan = input
+            idleInput = input
             return []
         }
         do {
@@ -43,11 +43,11 @@ struct MoveScheduler {
             store.events.logger.debug("partition moves postponed", metadata: ["reason": "\(error)"])
             return []
         }
-        announce(steps)
+        logSteps(steps)
         return steps
     }
 
-    private func announce(_ steps: [MovePlanner.Step]) {
+    private func logSteps(_ steps: [MovePlanner.Step]) {
         for step in steps {
             store.events.logger.debug(
                 "partition membership changed",

@@ -16,10 +16,10 @@ struct SpaceEstimator {
     }
 
     /// How long a node's report can lag, or a flush can take to free space, in milliseconds.
-    private static let patience: Int = 3_000
+    private static let reportLagMilliseconds: Int = 3_000
     /// How long raised estimates last. They expire because the lack of space may have had another cause.
-    private static let memoryMilliseconds: Int = 3_600_000
-    private static let largestSize: Double = 0x1p50
+    private static let estimateLifetimeMilliseconds: Int = 3_600_000
+    private static let maximumSize: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
     /// The new replicas that their nodes' reports may not include yet. `available` is the node's free space before the
@@ -27,7 +27,7 @@ struct SpaceEstimator {
     private var arrivals: [(partition: Int, node: NodeID, available: UInt64, at: Int)] = []
     /// The raised size estimates, by partition. They are multiples of the average, so that an estimate shrinks when
     /// keys are deleted.
-    private var factors: [Int: Double] = [:]
+    private var sizeFactors: [Int: Double] = [:]
     private var raisedAt: Int = 0
 
     /// See `MovePlanner.Input.outOfSpace`.
@@ -36,7 +36,7 @@ struct SpaceEstimator {
     /// Updates the tracked moves and the estimates from the nodes' reports. Call it before each plan.
     mutating func observe(_ view: ClusterView) {
         let partitions: [Membership] = view.clusterMap?.partitions ?? []
-        arrivals.removeAll { view.now - $0.at >= Self.patience }
+        arrivals.removeAll { view.now - $0.at >= Self.reportLagMilliseconds }
         for (index, move) in moves where partitions[index].epoch != move.epoch {
             arrivals += move.available.filter { partitions[index].contains($0.key) }.map { (index, $0, $1, view.now) }
         }
@@ -49,7 +49,7 @@ struct SpaceEstimator {
             }
             moves[index] = move
         }
-        if moves.isEmpty, view.now - raisedAt >= Self.memoryMilliseconds { factors = [:] }
+        if moves.isEmpty, view.now - raisedAt >= Self.estimateLifetimeMilliseconds { sizeFactors = [:] }
         for (index, move) in moves where move.outOfSpace == nil {
             let exhausted: [NodeID] = move.available.keys.filter {
                 view.reports[$0]?.bytesForMoves == 0 || view.reports[$0]?.isFull == true
@@ -57,26 +57,28 @@ struct SpaceEstimator {
             let since: Int = move.exhaustedAt ?? view.now
             moves[index]?.exhaustedAt = exhausted.isEmpty ? nil : since
             // Do not wait if the member's disk is full, because the planner would finish the move without that member.
-            guard let node = exhausted.min(), view.now - since >= Self.patience || view.reports[node]?.isFull == true
+            guard let node = exhausted.min(),
+                view.now - since >= Self.reportLagMilliseconds || view.reports[node]?.isFull == true
             else { continue }
             moves[index]?.outOfSpace = Set(exhausted)
             // A recovery starts its moves without an estimate, so a low estimate was not the cause.
             guard partitions[index].previousQuorum != .recovery else { continue }
             raisedAt = view.now
-            let factor: Double = factors[index] ?? 1
+            let factor: Double = sizeFactors[index] ?? 1
             let share: Double =
                 Double(move.available[node] ?? 0) / Double(moves.values.count { $0.available[node] != nil })
             // Another process may have used the space, so the estimate is capped: no partition is larger than all the
             // data of a node that holds it.
-            let limit: Int = partitions[index].previous?.map(view.holding).max() ?? 1
-            factors[index] = max(2 * factor, min(1.25 * share / max(1, averages(view)[index]), Double(limit)))
+            let limit: Int = partitions[index].previous?.map(view.replicaCount).max() ?? 1
+            sizeFactors[index] = max(2 * factor, min(1.25 * share / max(1, averages(view)[index]), Double(limit)))
         }
     }
 
     /// The available space of the nodes and the estimated sizes of the partitions. O(nodes) while every node could hold
     /// all data, and otherwise O(partitions).
     func budget(_ view: ClusterView) -> SpaceBudget {
-        let total: Double = view.reports.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (factors.values.max() ?? 1)
+        let total: Double =
+            view.reports.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (sizeFactors.values.max() ?? 1)
         var available: [NodeID: UInt64] = [:]
         for (node, report) in view.reports {
             if let bytes = report.bytesForMoves, Double(bytes) <= total { available[node] = Self.rounded(bytes) }
@@ -84,7 +86,7 @@ struct SpaceEstimator {
         guard !available.isEmpty else { return .unlimited }
         // The extra 10% covers the rounding, and the usual differences between partitions.
         let sizes: [UInt64] = averages(view).enumerated().map { index, average in
-            Self.rounded(UInt64(min(1.1 * average * (factors[index] ?? 1), Self.largestSize)))
+            Self.rounded(UInt64(min(1.1 * average * (sizeFactors[index] ?? 1), Self.maximumSize)))
         }
         for (node, new) in Dictionary(grouping: arrivals, by: \.node) {
             let before: UInt64 = new.map(\.available).max() ?? 0

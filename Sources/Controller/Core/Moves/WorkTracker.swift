@@ -15,7 +15,7 @@ final class WorkTracker {
         self.clock = clock
     }
 
-    func hear(_ heartbeat: Heartbeat, now: Int) {
+    func recordHeartbeat(_ heartbeat: Heartbeat, now: Int) {
         for leading in heartbeat.leading { speed.heard(leading, now: now) }
     }
 
@@ -67,7 +67,7 @@ final class WorkTracker {
     }
 
     func beginDrain(of node: NodeRecord) -> Int {
-        let held = monitor.view.holding(node.id)
+        let held = monitor.view.replicaCount(node.id)
         if held > 0, work(.drain, of: node.id) == nil {
             begin(
                 Work(
@@ -98,7 +98,7 @@ final class WorkTracker {
 
     private func meanPartition(of node: NodeID) -> Heartbeat.Progress? {
         guard let report = monitor.reports[node] else { return nil }
-        let held = UInt64(max(1, monitor.view.holding(node)))
+        let held = UInt64(max(1, monitor.view.replicaCount(node)))
         return Heartbeat.Progress(
             keys: report.keys / held, keysLeft: 0, bytes: report.bytesOnDisk / held, bytesLeft: 0)
     }

@@ -35,7 +35,7 @@ struct Admission {
     private(set) var superseded: Set<String> = []
     /// The processes whose data directory is not the member's latest, by name. `since` is when the mismatch was first
     /// noticed.
-    private var doubts: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
+    private var identityMismatches: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
     private(set) var rejections = Rejections()
 
     /// The ID that has already been offered to the heartbeat's sender, if any.
@@ -58,7 +58,7 @@ struct Admission {
         if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { duplicates.forget(heartbeat.name) }
         outdated.remove(heartbeat.name)
         superseded.remove(heartbeat.name)
-        doubts[heartbeat.name] = nil
+        identityMismatches[heartbeat.name] = nil
         return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
     }
 
@@ -115,7 +115,8 @@ struct Admission {
         return nil
     }
 
-    mutating func judge(_ heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool, now: Int) throws(ControllerError)
+    mutating func classify(_ heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool, now: Int)
+        throws(ControllerError)
         -> Judgement
     {
         let name = heartbeat.name
@@ -133,22 +134,22 @@ struct Admission {
         if known.retired.contains(heartbeat.incarnation) {
             superseded.insert(name)
             return .refused(
-                "This data directory of \(name) has been replaced by a newer one. \(Advice.pointer)")
+                "This data directory of \(name) has been replaced by a newer one. \(Advice.statusHint)")
         }
         if known.isRemoved { return .new("it is new") }
-        let defect: String? = identityMismatch(known, heartbeat, view)
-        switch duplicates.examine(heartbeat, of: known, isOutdated: defect != nil, view) {
+        let mismatch: String? = identityMismatch(known, heartbeat, view)
+        switch duplicates.examine(heartbeat, of: known, isOutdated: mismatch != nil, view) {
         case .copy: return .copy
         case .duplicate:
             return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
-        case .undecided: return try postpone(heartbeat, known, isOutdated: defect != nil, view)
+        case .undecided: return try postpone(heartbeat, known, isOutdated: mismatch != nil, view)
         case nil: break
         }
-        guard let reason = defect else {
+        guard let reason = mismatch else {
             if heartbeat.boot > known.boot { duplicates.forget(name) }
             return .known
         }
-        let since = doubt(heartbeat, now: now)
+        let since = recordMismatch(heartbeat, now: now)
         let rules = Dispensability(view, rejections: rejections)
         if case .noReadQuorum(let partition)? = rules?.obstacle(to: .rejoin(doubtedSince: since), known.id) {
             guard now - max(view.startedAt, since) >= view.settings.failAfterMilliseconds else { return .unclear }
@@ -198,7 +199,7 @@ struct Admission {
             throw ControllerError(
                 .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
         }
-        if isOutdated { _ = doubt(heartbeat, now: view.now) }
+        if isOutdated { _ = recordMismatch(heartbeat, now: view.now) }
         // Suspend the links only if the name's owner has sent a heartbeat. Otherwise this controller may have been
         // elected over the links of this very process.
         let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
@@ -207,12 +208,13 @@ struct Admission {
 
     /// Records a process whose data directory is not the member's latest.
     /// - Returns: when the mismatch was first noticed.
-    private mutating func doubt(_ heartbeat: Heartbeat, now: Int) -> Int {
-        if let known = doubts[heartbeat.name], known.incarnation == heartbeat.incarnation, known.boot == heartbeat.boot
+    private mutating func recordMismatch(_ heartbeat: Heartbeat, now: Int) -> Int {
+        if let known = identityMismatches[heartbeat.name], known.incarnation == heartbeat.incarnation,
+            known.boot == heartbeat.boot
         {
             return known.since
         }
-        doubts[heartbeat.name] = (heartbeat.incarnation, heartbeat.boot, now)
+        identityMismatches[heartbeat.name] = (heartbeat.incarnation, heartbeat.boot, now)
         return now
     }
 
@@ -224,7 +226,7 @@ struct Admission {
         let outdated = outdated.filter { rejections[$0] != nil }.sorted()
         guard !outdated.isEmpty else { return [] }
         let stuck = map.partitions.enumerated().count { partition, membership in
-            let intact = membership.everyone.filter { isSound($0, view) && !view.isQuarantined($0, in: partition) }
+            let intact = membership.everyone.filter { isIntact($0, view) && !view.isQuarantined($0, in: partition) }
             return !membership.isReadQuorum(intact, policy: map.unsizedPolicy)
         }
         guard stuck > 0 else { return [] }
@@ -236,7 +238,7 @@ struct Admission {
     }
 
     /// Whether a member has sent a heartbeat since this process started, is up, and has the expected data directory.
-    private func isSound(_ node: NodeID, _ view: ClusterView) -> Bool {
+    private func isIntact(_ node: NodeID, _ view: ClusterView) -> Bool {
         view.detector.isLive(node) && view.reports[node] != nil && rejections[view.name(of: node)] == nil
     }
 

@@ -13,7 +13,7 @@ struct BackendChanges {
 
     private static let requestMilliseconds = 30_000
     /// The maximum length of a node's text in a message, in characters.
-    private static let longestText = 500
+    private static let maximumTextLength = 500
 
     private var requests: [NodeID: Request] = [:]
     private var announced: [NodeID: BackendChange] = [:]
@@ -23,7 +23,7 @@ struct BackendChanges {
     mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) -> Bool {
         let node = try view.member(name)
         guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
-            throw ControllerError(.conflict, "\(name) is not up. \(Advice.pointer)")
+            throw ControllerError(.conflict, "\(name) is not up. \(Advice.statusHint)")
         }
         guard report.level ?? ClusterLevel.oldest >= ClusterLevel.compaction else {
             throw ControllerError(.conflict, "\(name) runs an older release, which cannot compact. Upgrade it first.")
@@ -47,7 +47,7 @@ struct BackendChanges {
         return request.id
     }
 
-    mutating func hear(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+    mutating func recordHeartbeat(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         guard let change = heartbeat.backendChange else { return }
         let previous = announced.updateValue(change, forKey: heartbeat.node)
         // After a rollback, a controller of cluster level 5 could not read these kinds of event.
@@ -89,7 +89,7 @@ struct BackendChanges {
     }
 
     private static func activity(_ change: BackendChange) -> String {
-        let (from, to) = (change.from.prefix(longestText), change.to.prefix(longestText))
+        let (from, to) = (change.from.prefix(maximumTextLength), change.to.prefix(maximumTextLength))
         return change.isCompaction ? "compacting its \(to) backend" : "changing its backend from \(from) to \(to)"
     }
 
@@ -105,7 +105,7 @@ struct BackendChanges {
             let sizes = "\(Wording.bytes(change.bytesBefore)) before, \(Wording.bytes(change.bytesAfter ?? 0)) now"
             return (.backendChangeFinished, "\(name) has finished \(activity(change)): \(sizes)")
         case .failed:
-            let reason = (change.error ?? "").prefix(longestText)
+            let reason = (change.error ?? "").prefix(maximumTextLength)
             let outcome = change.isCompaction ? "It keeps serving" : "It keeps serving, and will try again"
             return (.backendChangeFailed, "\(name) could not finish \(activity(change)) (\(reason)). \(outcome)")
         }

@@ -5,7 +5,7 @@ import KVProtocols
 /// Detects clock skew, which matters because the leader's clock decides when a key expires.
 struct ClockMonitor {
     /// The clock skew above which an alarm is raised. It is far above the transit time of a heartbeat.
-    private static let toleratedMilliseconds = 2_000
+    private static let maximumSkewMilliseconds = 2_000
 
     private var clocks = ClockOffsets()
     private var isSkewAlarmRaised = false
@@ -23,14 +23,14 @@ struct ClockMonitor {
     /// One sentence for each live node whose clock differs significantly from most other clocks. The controller's clock
     /// is compared too.
     func clockReasons(_ view: ClusterView) -> [String] {
-        clockDeviations(Self.toleratedMilliseconds, view).map { sentence($0, view) }
+        clockDeviations(Self.maximumSkewMilliseconds, view).map { sentence($0, view) }
     }
 
     /// Logs an event when the first clock is skewed, and another when all clocks are synchronized again. Hysteresis
     /// prevents an event each time a clock crosses the limit.
     mutating func logSkewChanges(_ view: ClusterView, events: EventRecorder) {
         let isWrong = !clockDeviations(
-            isSkewAlarmRaised ? Self.toleratedMilliseconds / 2 : Self.toleratedMilliseconds, view
+            isSkewAlarmRaised ? Self.maximumSkewMilliseconds / 2 : Self.maximumSkewMilliseconds, view
         )
         .isEmpty
         guard isWrong != isSkewAlarmRaised else { return }
@@ -44,8 +44,9 @@ struct ClockMonitor {
         }
     }
 
-    private func clockDeviations(_ tolerated: Int, _ view: ClusterView) -> [ClockOffsets.Deviation] {
-        clocks.deviations(of: view.state.members.map(\.id).filter(view.detector.isLive), tolerated: tolerated)
+    private func clockDeviations(_ toleranceMilliseconds: Int, _ view: ClusterView) -> [ClockOffsets.Deviation] {
+        clocks.deviations(
+            of: view.state.members.map(\.id).filter(view.detector.isLive), toleranceMilliseconds: toleranceMilliseconds)
     }
 
     private func sentence(_ deviation: ClockOffsets.Deviation, _ view: ClusterView) -> String {

@@ -11,7 +11,7 @@ struct ForeignProcesses {
     private static let maximumNamed: Int = 8
 
     private var copies: [String: (address: String, at: Int)] = [:]
-    private var strangers: [String: (cluster: UInt64, at: Int)] = [:]
+    private var foreignNodes: [String: (cluster: UInt64, at: Int)] = [:]
     private var diverged = Claimants()
 
     mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
@@ -29,10 +29,10 @@ struct ForeignProcesses {
         events.log(.alarmRaised, .error, Self.message(name, heartbeat.address), node: name, code: .nodeRejected)
     }
 
-    mutating func note(stranger heartbeat: Heartbeat, now: Int, logger: Logger) {
+    mutating func note(foreignNode heartbeat: Heartbeat, now: Int, logger: Logger) {
         let name = String(heartbeat.name.prefix(63))
-        guard strangers[name] != nil || strangers.count < ControllerSettings.maximumNodes,
-            strangers.updateValue((heartbeat.cluster, now), forKey: name) == nil
+        guard foreignNodes[name] != nil || foreignNodes.count < ControllerSettings.maximumNodes,
+            foreignNodes.updateValue((heartbeat.cluster, now), forKey: name) == nil
         else { return }
         logger.warning(
             "heartbeat from another cluster", metadata: ["kv.node": "\(name)", "cluster_id": "\(heartbeat.cluster)"])
@@ -40,7 +40,7 @@ struct ForeignProcesses {
 
     /// Forgets the processes that have stopped sending heartbeats.
     mutating func expire(before time: Int, events: EventRecorder) {
-        strangers = strangers.filter { $0.value.at >= time }
+        foreignNodes = foreignNodes.filter { $0.value.at >= time }
         for name in copies.filter({ $0.value.at < time }).keys.sorted() {
             copies[name] = nil
             events.log(.alarmCleared, .info, "The copy of \(name) has stopped", node: name, code: .nodeRejected)
@@ -52,8 +52,8 @@ struct ForeignProcesses {
     }
 
     var notes: [String] {
-        guard !strangers.isEmpty else { return [] }
-        let named: [String] = strangers.sorted { $0.key < $1.key }.prefix(Self.maximumNamed).map {
+        guard !foreignNodes.isEmpty else { return [] }
+        let named: [String] = foreignNodes.sorted { $0.key < $1.key }.prefix(Self.maximumNamed).map {
             "\($0) (cluster ID \($1.cluster))"
         }
         return [

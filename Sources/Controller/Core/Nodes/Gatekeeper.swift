@@ -36,7 +36,7 @@ final class Gatekeeper {
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
             recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
-        if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
+        if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try replyPendingRecovery(heartbeat, need, now: now) }
         if let map = store.clusterMap, map.hasDiverged(from: heartbeat) {
             return try reject(diverged: heartbeat, map, now: now)
@@ -47,7 +47,7 @@ final class Gatekeeper {
         }
         if let reason = monitor.invitations.objection(to: heartbeat) { return reject(heartbeat, reason) }
         bootstrap.noteContact(now: now)
-        switch try admission.judge(heartbeat, monitor.view, isInvited: isInvited, now: now) {
+        switch try admission.classify(heartbeat, monitor.view, isInvited: isInvited, now: now) {
         case .known: try welcome(heartbeat, now: now)
         case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
         case .new(let reason): return try offer(heartbeat, reason)
@@ -100,7 +100,7 @@ final class Gatekeeper {
         -> HeartbeatReply
     {
         foreignProcesses.note(diverged: heartbeat, now: now)
-        let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.pointer)"
+        let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.statusHint)"
         guard !map.isDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
         var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
         reply.isDropped = true
@@ -129,7 +129,7 @@ final class Gatekeeper {
                 .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
                 code: .nodeRejected)
         } else if !isOurs, monitor.view.isForeign(heartbeat) {
-            foreignProcesses.note(stranger: heartbeat, now: monitor.view.now, logger: store.events.logger)
+            foreignProcesses.note(foreignNode: heartbeat, now: monitor.view.now, logger: store.events.logger)
         } else if !isOurs {
             store.events.logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
         }
@@ -176,7 +176,7 @@ final class Gatekeeper {
             heartbeat.incarnation == renewal.incarnation
         else { return nil }
         guard let holdings = heartbeat.holdings else {
-            return Inquiry.question(to: heartbeat, cluster: store.state.cluster, fence: 0)
+            return RecoveryRound.stateRequest(to: heartbeat, cluster: store.state.cluster, fence: 0)
         }
         guard holdings.fence >= renewal.fence else {
             return reject(
@@ -198,7 +198,7 @@ final class Gatekeeper {
         do throws(ControllerError) {
             switch try recovery.advance(monitor.view, admission, random: &random) {
             case .waiting: return nil
-            case .rehearsed(let document): return document
+            case .dryRun(let document): return document
             case .ready(let draft):
                 let document = try draft.install(in: store, random: &random)
                 recovery.complete()

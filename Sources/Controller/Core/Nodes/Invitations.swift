@@ -155,13 +155,13 @@ struct Invitations {
     /// Why a new node must not replace this member; `nil` if it may.
     static func obstacle(toReplacing member: NodeRecord, _ view: ClusterView) -> String? {
         guard view.isJoined(member.info) else {
-            return "\(member.name) is in the configuration file, and needs no invitation. \(Advice.pointer)"
+            return "\(member.name) is in the configuration file, and needs no invitation. \(Advice.statusHint)"
         }
         guard !view.detector.isLive(member.id) else {
             return "\(member.name) is running. Stop it before you replace it"
         }
         return Dispensability.objection(to: .rejoin(doubtedSince: .min), member, view).map {
-            "\(member.name) cannot be replaced yet: \($0). \(Advice.pointer)"
+            "\(member.name) cannot be replaced yet: \($0). \(Advice.statusHint)"
         }
     }
 

@@ -30,7 +30,7 @@ struct NodeAlerts {
                     "\(name) is degraded: \(view.healthReasons(of: node).joined(separator: "; ")). It keeps its "
                         + "replicas but receives no new ones", node: name,
                     code: view.conditions(of: node).first.map { ReasonCode($0.code) },
-                    ClusterEvent.Metrics(partitions: view.holding(node)))
+                    ClusterEvent.Metrics(partitions: view.replicaCount(node)))
             }
         } else if let last = degraded[node],
             !heartbeat.health.ok || view.now - last >= view.settings.failAfterMilliseconds

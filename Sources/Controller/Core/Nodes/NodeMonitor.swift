@@ -60,7 +60,7 @@ final class NodeMonitor {
 
     /// Records a member's heartbeat.
     /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
-    func hear(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
+    func recordHeartbeat(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
         // Store the report before logging a change, because the event's message may quote the report's reasons.
         let previous: Heartbeat? = reports.updateValue(heartbeat, forKey: heartbeat.node)
         if heartbeat.settings == nil, previous?.settingsChecksum == heartbeat.settingsChecksum {
@@ -71,7 +71,7 @@ final class NodeMonitor {
         clocks.noteClock(heartbeat, clock: clock)
         alerts.noteQuarantines(heartbeat, now: now, events: store.events)
         alerts.noteDegradation(heartbeat, view, events: store.events)
-        backendChanges.hear(heartbeat, view, events: store.events)
+        backendChanges.recordHeartbeat(heartbeat, view, events: store.events)
         if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
     }
 
@@ -141,15 +141,15 @@ final class NodeMonitor {
                 (isFailing
                     ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
                     : "\(name) has sent no heartbeat for \(Wording.duration(silentFor))")
-                    + "; it holds \(Wording.partitions(view.holding(node)))",
-                node: name, ClusterEvent.Metrics(partitions: view.holding(node), durationMs: silentFor))
+                    + "; it holds \(Wording.partitions(view.replicaCount(node)))",
+                node: name, ClusterEvent.Metrics(partitions: view.replicaCount(node), durationMs: silentFor))
         case .returned(let node, let downFor):
             let name = view.name(of: node)
             store.events.log(
                 .nodeReturned, .info,
                 "\(name) is back after \(Wording.duration(downFor)) and holds "
-                    + "\(Wording.partitions(view.holding(node)))",
-                node: name, ClusterEvent.Metrics(partitions: view.holding(node), durationMs: downFor))
+                    + "\(Wording.partitions(view.replicaCount(node)))",
+                node: name, ClusterEvent.Metrics(partitions: view.replicaCount(node), durationMs: downFor))
         case .replaceDue(let node):
             store.events.logger.debug("re-replication due", metadata: ["kv.node": "\(view.name(of: node))"])
         }

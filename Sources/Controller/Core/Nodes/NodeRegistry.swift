@@ -46,11 +46,11 @@ struct NodeRegistry {
                 state.former.append(FormerNode(id: old.id, name: old.name))
             }
             // A drain of the old node becomes a re-replication of its lost replicas.
-            if let old { state.lose(old.id) }
+            if let old { state.convertDrainToRepair(old.id) }
             map?.nodes.removeAll { $0.id == old?.id }
             map?.nodes.append(record.info)
             map?.nodes.sort { $0.id < $1.id }
-            map?.forgetDropped(record.name)
+            map?.removeDropped(record.name)
         }
         if let old, !old.isRemoved {
             let former = monitor.reports[old.id]?.backend ?? heartbeat.backend
@@ -61,12 +61,12 @@ struct NodeRegistry {
                 .nodeReplaced, .warning,
                 "\(record.name) rejoined with a different data directory\(exchange). It starts empty with node "
                     + "ID \(id); the replicas of node ID \(old.id) are lost", node: record.name,
-                ClusterEvent.Metrics(partitions: monitor.view.holding(old.id)))
+                ClusterEvent.Metrics(partitions: monitor.view.replicaCount(old.id)))
         } else {
             store.events.log(
                 .nodeJoined, .info, "\(record.name) at \(record.address) joined with node ID \(id)", node: record.name)
         }
-        monitor.hear(heartbeat, hasJustStarted: true, now: now)
+        monitor.recordHeartbeat(heartbeat, hasJustStarted: true, now: now)
     }
 
     /// Records a member's heartbeat.
@@ -96,6 +96,6 @@ struct NodeRegistry {
             store.commitLater { $0.nodes[index] = new }
         }
         // A process that already leads partitions may have run for a long time while the controller was down.
-        monitor.hear(heartbeat, hasJustStarted: new.boot > old.boot && heartbeat.leading.isEmpty, now: now)
+        monitor.recordHeartbeat(heartbeat, hasJustStarted: new.boot > old.boot && heartbeat.leading.isEmpty, now: now)
     }
 }

@@ -17,7 +17,7 @@ struct TokenDistributor {
     init(store: StateStore) { self.store = store }
 
     private var ledger: TokenLedger? { collected?.merging(store.state.tokens) ?? store.state.tokens }
-    private var hasLevel: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
+    private var supportsClusterTokens: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
 
     /// The revocations to send to a rejected or removed node, which needs them because it still serves local reads of
     /// its data.
@@ -37,7 +37,7 @@ struct TokenDistributor {
     /// Merges a process's report into the ledger.
     /// - Returns: the merged ledger to send to the process, or `nil` if the process already has it.
     mutating func exchange(_ report: TokenReport) -> TokenLedger? {
-        guard hasLevel || report.digest != nil || ledger != nil else { return nil }
+        guard supportsClusterTokens || report.digest != nil || ledger != nil else { return nil }
         let current = ledger ?? TokenLedger()
         var merged = current.merging(report.ledger)
         if merged.digest != current.digest {
@@ -52,7 +52,8 @@ struct TokenDistributor {
     }
 
     mutating func saveIfDue(now: Int) {
-        guard hasLevel, !store.isReadOnly, now >= nextSave, let ledger, ledger.digest != store.state.tokens?.digest
+        guard supportsClusterTokens, !store.isReadOnly, now >= nextSave, let ledger,
+            ledger.digest != store.state.tokens?.digest
         else { return }
         nextSave = now + 1_000
         do {
@@ -72,7 +73,9 @@ struct TokenDistributor {
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {
             throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
         }
-        guard token == nil || next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.full) }
+        guard token == nil || next.size <= TokenLedger.maximumSize else {
+            throw ControllerError(.conflict, Self.fullMessage)
+        }
         try save(next)
     }
 
@@ -82,7 +85,7 @@ struct TokenDistributor {
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {
             throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
         }
-        guard next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.full) }
+        guard next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.fullMessage) }
         try save(next)
     }
 
@@ -100,10 +103,10 @@ struct TokenDistributor {
         let note =
             "The latest token changes are not confirmed by \(names.joined(separator: ", ")), where revoked tokens may "
             + "still be valid"
-        return isFull ? [note, Self.full] : [note]
+        return isFull ? [note, Self.fullMessage] : [note]
     }
 
-    private static let full =
+    private static let fullMessage =
         "The token list has reached its limit of \(TokenLedger.maximumSize >> 10) KiB. Revoke unused tokens"
 
     private func lagging(_ view: ClusterView) -> [String] {
@@ -116,7 +119,7 @@ struct TokenDistributor {
 
     func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
         _ = try view.currentMap()
-        guard hasLevel else {
+        guard supportsClusterTokens else {
             throw ControllerError(
                 .conflict,
                 "Tokens are not cluster-wide during this upgrade. Run kv upgrade finish, or change tokens.json on every "

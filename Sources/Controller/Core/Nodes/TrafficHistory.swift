@@ -27,7 +27,7 @@ struct TrafficHistory {
     static let scales = [(step: 5_000, count: 180), (step: 60_000, count: 720), (step: 900_000, count: 672)]
 
     /// The longest interval between two reports that leaves no gap in the history, in milliseconds.
-    private static let longestSilence = 60_000
+    private static let maximumReportInterval = 60_000
 
     private var rings = TrafficHistory.scales.map { SampleRing(count: $0.count) }
     private var last: (traffic: Traffic, boot: UInt64, at: Int)?
@@ -42,17 +42,18 @@ struct TrafficHistory {
         // A second sample within one step would be overwritten, so its requests are counted in the next step's sample.
         if let last, last.boot == boot, last.at / step == now / step { return }
         defer { last = (traffic, boot, now) }
-        guard let last, last.boot == boot, now > last.at, now - last.at <= Self.longestSilence,
+        guard let last, last.boot == boot, now > last.at, now - last.at <= Self.maximumReportInterval,
             let sample = Self.sample(from: last.traffic, to: traffic, milliseconds: now - last.at)
         else { return }
-        for place in (last.at / step + 1)...(now / step) { rings[0].set(place, sample) }
+        for bucket in (last.at / step + 1)...(now / step) { rings[0].set(bucket, sample) }
         // Recompute each coarser sample from the finer samples that it covers so far.
         for scale in 1..<rings.count {
             let ratio = Self.scales[scale].step / Self.scales[scale - 1].step
-            let place = now / Self.scales[scale].step
-            let parts = (place * ratio..<(place + 1) * ratio).map { rings[scale - 1].sample(at: $0) }
+            let bucket = now / Self.scales[scale].step
+            let parts = (bucket * ratio..<(bucket + 1) * ratio).map { rings[scale - 1].sample(at: $0) }
             rings[scale].set(
-                place, Series.allCases.map { series in series.join(parts.map { $0[series.rawValue] }, summing: false) })
+                bucket, Series.allCases.map { series in series.join(parts.map { $0[series.rawValue] }, summing: false) }
+            )
         }
     }
 
@@ -97,7 +98,7 @@ struct TrafficHistory {
     }
 }
 
-/// The newest samples of one scale, indexed by `place`, which is the time divided by the scale's step.
+/// The newest samples of one scale, indexed by `bucket`, which is the time divided by the scale's step.
 private struct SampleRing {
     private static let width = TrafficHistory.Series.allCases.count
 
@@ -110,23 +111,23 @@ private struct SampleRing {
         values = [Float](repeating: .nan, count: count * Self.width)
     }
 
-    mutating func set(_ place: Int, _ sample: [Float]) {
-        let before = newest ?? place - 1
-        for skipped in max(before + 1, place - count + 1)..<max(before + 1, place) { write(skipped, nil) }
-        write(place, sample)
-        newest = max(before, place)
+    mutating func set(_ bucket: Int, _ sample: [Float]) {
+        let before = newest ?? bucket - 1
+        for skipped in max(before + 1, bucket - count + 1)..<max(before + 1, bucket) { write(skipped, nil) }
+        write(bucket, sample)
+        newest = max(before, bucket)
     }
 
-    func sample(at place: Int) -> [Float] {
-        guard let newest, place >= 0, place <= newest, place > newest - count else {
+    func sample(at bucket: Int) -> [Float] {
+        guard let newest, bucket >= 0, bucket <= newest, bucket > newest - count else {
             return [Float](repeating: .nan, count: Self.width)
         }
-        let start = place % count * Self.width
+        let start = bucket % count * Self.width
         return Array(values[start..<start + Self.width])
     }
 
-    private mutating func write(_ place: Int, _ sample: [Float]?) {
-        let start = place % count * Self.width
+    private mutating func write(_ bucket: Int, _ sample: [Float]?) {
+        let start = bucket % count * Self.width
         for index in 0..<Self.width { values[start + index] = sample?[index] ?? .nan }
     }
 }

@@ -6,7 +6,7 @@ import KVProtocols
 struct Recovery {
     enum Progress {
         case waiting
-        case rehearsed(RecoveryDocument)
+        case dryRun(RecoveryDocument)
         /// The nodes are fenced. The caller must store the draft and call `complete`, or call `abort`.
         case ready(RecoveryDraft)
     }
@@ -14,12 +14,12 @@ struct Recovery {
     /// The first evidence that the controller's stored state is not the newest. Only a recovery clears it.
     private var conflict: RecoveryNeed?
     /// The newest heartbeat of every node, including non-members, by name.
-    private var heard: [String: Vetting.Sender] = [:]
+    private var lastHeartbeats: [String: Vetting.Sender] = [:]
     /// The nodes that belong to another cluster, and the time at which this set became non-empty.
-    private var strangers: Set<String> = []
-    private var strangersSince: Int?
+    private var foreignNodes: Set<String> = []
+    private var foreignNodesSince: Int?
     /// The current round of a recovery in progress.
-    private var inquiry: Inquiry?
+    private var currentRound: RecoveryRound?
     /// The need for which an alarm has been raised.
     private var announced: RecoveryNeed?
     /// The checksums of the newest maps that this process has published, oldest first.
@@ -30,37 +30,37 @@ struct Recovery {
 
     /// Why the stored state must not be used for decisions; `nil` when it can.
     func need(_ view: ClusterView) -> RecoveryNeed? {
-        if let inquiry, inquiry.fence > 0 { return .inProgress }
+        if let currentRound, currentRound.fence > 0 { return .inProgress }
         if view.settings.mode == .standIn { return .noController }
         if let conflict { return conflict }
         // A controller with members of its own knows that the other senders are foreign, and rejects them.
-        guard !strangers.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
-        return .unknownCluster(nodes: strangers.sorted())
+        guard !foreignNodes.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
+        return .unknownCluster(nodes: foreignNodes.sorted())
     }
 
-    /// Compares a node's heartbeat with the stored state. If the sender's standing does not permit `.testify`, the
+    /// Compares a node's heartbeat with the stored state. If the sender's standing does not permit `.reportState`, the
     /// heartbeat is only recorded for a later recovery, because a lost or outdated state does not list the nodes that
     /// joined. If the sender is a member, the other nodes' reports will confirm its membership.
     mutating func compare(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
-        let (name, isWitness) = (heartbeat.name, standing.permits(.testify))
+        let (name, isWitness) = (heartbeat.name, standing.permits(.reportState))
         guard isWitness || heartbeat.mapEpoch > 0, !isDisplaced(heartbeat, view),
-            heard[name] != nil || heard.count < ControllerSettings.maximumNodes * (isWitness ? 2 : 1)
+            lastHeartbeats[name] != nil || lastHeartbeats.count < ControllerSettings.maximumNodes * (isWitness ? 2 : 1)
         else { return }
-        heard[name] = Vetting.Sender(heartbeat: heartbeat, standing: standing, at: now)
+        lastHeartbeats[name] = Vetting.Sender(heartbeat: heartbeat, standing: standing, at: now)
         if isWitness, heartbeat.cluster == view.state.cluster { noteMap(of: heartbeat, view) }
         // Any evidence of an existing cluster keeps a controller without a map from creating another.
-        let isStranger: Bool = view.isForeign(heartbeat) && (isWitness || view.clusterMap == nil)
-        if isStranger { strangers.insert(name) } else { strangers.remove(name) }
-        strangersSince = strangers.isEmpty ? nil : strangersSince ?? now
+        let isForeignNode: Bool = view.isForeign(heartbeat) && (isWitness || view.clusterMap == nil)
+        if isForeignNode { foreignNodes.insert(name) } else { foreignNodes.remove(name) }
+        foreignNodesSince = foreignNodes.isEmpty ? nil : foreignNodesSince ?? now
         announceNeed(view, now: now, events: events)
     }
 
     /// Whether a process with a newer certificate is using the sender's name. Without a map, the certificate is the
     /// only sign that the name was reused.
     private func isDisplaced(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
-        guard let other = heard[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
+        guard let other = lastHeartbeats[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
             other.heartbeat.incarnation != heartbeat.incarnation
         else { return false }
         return heartbeat.certificateStart ?? .max < other.heartbeat.certificateStart ?? .min
@@ -69,7 +69,7 @@ struct Recovery {
     private mutating func noteMap(of heartbeat: Heartbeat, _ view: ClusterView) {
         guard conflict == nil else { return }
         let ours = view.clusterMap?.epoch ?? 0
-        if let fence = heartbeat.holdings?.fence, fence > ours, inquiry == nil {
+        if let fence = heartbeat.holdings?.fence, fence > ours, currentRound == nil {
             conflict = .unfinished(nodes: [heartbeat.name])
         } else if heartbeat.mapEpoch > ours {
             conflict = .oldDirectory(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: ours)
@@ -92,7 +92,7 @@ struct Recovery {
         let need = need(view)
         guard need != .inProgress, need != .noController else { return }
         if let need, announced == nil {
-            guard conflict != nil || now - (strangersSince ?? now) >= view.settings.heartbeatMilliseconds
+            guard conflict != nil || now - (foreignNodesSince ?? now) >= view.settings.heartbeatMilliseconds
             else { return }
             announced = need
             events.log(.alarmRaised, .error, need.reason, code: .recoveryNeeded)
@@ -106,9 +106,9 @@ struct Recovery {
     func servingForeignNodes(_ view: ClusterView) -> [NodeEndpoint] {
         guard need(view) != nil else { return [] }
         let now = view.now
-        return strangers.sorted().compactMap { name in
+        return foreignNodes.sorted().compactMap { name in
             // Forward only to trusted senders, because forwarded requests carry the clients' tokens.
-            guard let sender = heard[name], sender.standing.permits(.testify),
+            guard let sender = lastHeartbeats[name], sender.standing.permits(.reportState),
                 now - sender.at < view.settings.failAfterMilliseconds
             else { return nil }
             return NodeEndpoint(name: name, address: sender.heartbeat.address)
@@ -117,8 +117,8 @@ struct Recovery {
 
     /// The last heartbeat of a node that belongs to another cluster, as long as the mismatch may be the controller's
     /// fault.
-    func stranger(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
-        need(view) != nil && strangers.contains(name) ? heard[name].map { ($0.heartbeat, $0.at) } : nil
+    func foreignNode(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
+        need(view) != nil && foreignNodes.contains(name) ? lastHeartbeats[name].map { ($0.heartbeat, $0.at) } : nil
     }
 
     /// Why `kv recover` is needed; empty when it isn't.
@@ -142,21 +142,22 @@ struct Recovery {
     // MARK: Rounds
 
     mutating func begin(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) {
-        guard inquiry == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
-        inquiry = Inquiry(request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
+        guard currentRound == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
+        currentRound = RecoveryRound(
+            request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
     }
 
     /// Records the node's response to the current round. Returns the round's request if the node has not responded yet.
-    mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
-        guard let sender = heard[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
-        return inquiry?.question(to: heartbeat, as: sender.standing, view)
+    mutating func stateRequest(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
+        guard let sender = lastHeartbeats[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
+        return currentRound?.stateRequest(to: heartbeat, as: sender.standing, view)
     }
 
     /// Evaluates the current round if it is over. The caller must call `abort` after an error.
     mutating func advance(_ view: ClusterView, _ admission: Admission, random: inout any RandomNumberGenerator)
         throws(ControllerError) -> Progress
     {
-        guard let round = inquiry else { throw ControllerError(.conflict, "No recovery is in progress.") }
+        guard let round = currentRound else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard round.isOver(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
             // A node that claims data must not drop out of the plan by going silent during the round.
@@ -172,9 +173,9 @@ struct Recovery {
         }
         let advice = PlanAdvice(draft.response, round.request)
         if round.request.isRehearsal {
-            inquiry = nil
+            currentRound = nil
             draft.response.advice = advice.steps()
-            return .rehearsed(draft.response)
+            return .dryRun(draft.response)
         }
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
@@ -182,7 +183,8 @@ struct Recovery {
             // The gap is so large that no existing epoch comes close to the fence, not even an epoch that no node
             // reported.
             let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
-            inquiry = Inquiry(request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
+            currentRound = RecoveryRound(
+                request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
             return .waiting
         }
         guard draft.highest <= round.fence else { throw ControllerError(.conflict, "Another recovery is in progress.") }
@@ -192,24 +194,24 @@ struct Recovery {
     }
 
     /// Whether the nodes have been instructed to reject older maps. A failed recovery does not undo the fence.
-    var hasFenced: Bool { inquiry?.fence ?? 0 > 0 }
+    var hasFenced: Bool { currentRound?.fence ?? 0 > 0 }
 
     /// Ends the current round. Fenced nodes reject older maps, so aborting the second round makes another recovery
     /// necessary.
     mutating func abort(_ view: ClusterView) {
-        if let inquiry, inquiry.fence > 0, conflict == nil {
-            conflict = .unfinished(nodes: senderNames(of: inquiry.cluster, view))
+        if let currentRound, currentRound.fence > 0, conflict == nil {
+            conflict = .unfinished(nodes: senderNames(of: currentRound.cluster, view))
         }
-        inquiry = nil
+        currentRound = nil
     }
 
     mutating func complete() {
-        (inquiry, conflict, announced, strangers, strangersSince, published) = (nil, nil, nil, [], nil, [])
+        (currentRound, conflict, announced, foreignNodes, foreignNodesSince, published) = (nil, nil, nil, [], nil, [])
     }
 
     /// The nodes that send heartbeats and claim to belong to the cluster, in order of their names.
     private func senders(of cluster: UInt64, _ view: ClusterView, upAt time: Int? = nil) -> [Vetting.Sender] {
-        heard.values.filter {
+        lastHeartbeats.values.filter {
             $0.heartbeat.cluster == cluster && (time ?? view.now) - $0.at < view.settings.failAfterMilliseconds
         }.sorted { $0.heartbeat.name < $1.heartbeat.name }
     }
@@ -222,12 +224,12 @@ struct Recovery {
     /// which most nodes belong.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
-        let rest: Set<String> = strangers.subtracting(request.excluded)
-        let voters: Set<String> = rest.isEmpty ? strangers : rest
+        let rest: Set<String> = foreignNodes.subtracting(request.excluded)
+        let voters: Set<String> = rest.isEmpty ? foreignNodes : rest
         let known: Set<String> = voters.filter {
-            request.included.contains($0) || heard[$0]?.standing.permits(.testify) == true
+            request.included.contains($0) || lastHeartbeats[$0]?.standing.permits(.reportState) == true
         }
-        let votes = Dictionary(grouping: known.isEmpty ? voters : known) { heard[$0]?.heartbeat.cluster ?? 0 }
+        let votes = Dictionary(grouping: known.isEmpty ? voters : known) { lastHeartbeats[$0]?.heartbeat.cluster ?? 0 }
         guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start one that has its data.")
@@ -235,10 +237,12 @@ struct Recovery {
         return most.key
     }
 
-    private func validateResponders(_ round: Inquiry, _ vetting: Vetting, _ view: ClusterView) throws(ControllerError) {
+    private func validateResponders(_ round: RecoveryRound, _ vetting: Vetting, _ view: ClusterView)
+        throws(ControllerError)
+    {
         let (responses, request) = (vetting.trusted, round.request)
         let old: [String] = senders(of: round.cluster, view).filter {
-            $0.standing.permits(.testify) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
+            $0.standing.permits(.reportState) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
         }.map(\.heartbeat.name)
         guard old.isEmpty else {
             throw ControllerError(
@@ -250,7 +254,7 @@ struct Recovery {
             throw ControllerError(
                 .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
-        for name in request.excluded where heard[name] == nil && vetting.map?.node(named: name) == nil {
+        for name in request.excluded where lastHeartbeats[name] == nil && vetting.map?.node(named: name) == nil {
             throw ControllerError(.unknownNode, "No node named \(name) is known. Check the name after --exclude.")
         }
         guard !responses.isEmpty else {
@@ -277,8 +281,10 @@ struct Recovery {
     }
 
     func checkInvariants() -> [String] {
-        var violations = strangers.filter { heard[$0] == nil }.sorted().map { "foreign node \($0) has no heartbeat" }
-        if let inquiry, inquiry.responses.values.contains(where: { $0.holdings.fence < inquiry.fence }) {
+        var violations = foreignNodes.filter { lastHeartbeats[$0] == nil }.sorted().map {
+            "foreign node \($0) has no heartbeat"
+        }
+        if let currentRound, currentRound.responses.values.contains(where: { $0.holdings.fence < currentRound.fence }) {
             violations.append("a recovery counts the response of a node that is not fenced")
         }
         return violations

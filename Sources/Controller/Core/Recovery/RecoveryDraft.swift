@@ -11,7 +11,7 @@ struct RecoveryDraft {
     var former: [FormerNode]
     var policy: ReplicationPolicy?
     var highest: UInt64
-    var highestNode: UInt32
+    var highestNodeID: UInt32
 
     /// The size of the gap in node IDs, so that the IDs of members that return later cannot collide with IDs assigned
     /// after the recovery.
@@ -19,7 +19,7 @@ struct RecoveryDraft {
 
     func check(_ request: RecoveryRequest) throws(ControllerError) {
         // Only a node that the operator has included can report such large numbers.
-        guard highest < CounterRange.limit - (1 << 50), highestNode < .max - (1 << 24) else {
+        guard highest < CounterRange.limit - (1 << 50), highestNodeID < .max - (1 << 24) else {
             throw ControllerError(
                 .conflict,
                 "Cannot recover: a node reports an epoch, a ballot or a node ID near its limit. Name that node with "
@@ -35,20 +35,20 @@ struct RecoveryDraft {
         }
         guard request.acceptsLoss || response.incomplete.isEmpty else {
             let advice = PlanAdvice(response, request)
-            let off: String = response.mustBeOff.isEmpty ? "" : "stop \(response.processesToStop), and "
+            let off: String = response.nodesToStop.isEmpty ? "" : "stop \(response.processesToStop), and "
             throw ControllerError(
                 .conflict,
                 "Cannot recover without loss: \(advice.losses.joined(separator: "; ")). Transactions may be incomplete "
                     + "there. Bring back the missing nodes, or \(off)repeat the command with "
                     + advice.confirmation.joined(separator: " "))
         }
-        guard request.acceptsLoss || response.mustBeOff.allSatisfy(request.stopped.contains) else {
+        guard request.acceptsLoss || response.nodesToStop.allSatisfy(request.stopped.contains) else {
             let risk: String = response.withoutQuorum == nil ? "run a controller" : "serve stale reads"
             throw ControllerError(
                 .conflict,
                 "No acknowledged write is missing, but \(response.processesToStop) could still \(risk) if only cut off. "
                     + "Stop or power off each one, then repeat the command with --stopped "
-                    + response.mustBeOff.joined(separator: " "))
+                    + response.nodesToStop.joined(separator: " "))
         }
     }
 
@@ -76,7 +76,7 @@ struct RecoveryDraft {
                 LostPartitions(numbers: Set($0 + RestoreReport.unrestored(earlier, wall: wall)).sorted(), wall: wall)
             } ?? earlier
         (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
-        next.nextNode = highestNode + Self.nodeIDGap + UInt32.random(in: 0...1_000_000, using: &random)
+        next.nextNode = highestNodeID + Self.nodeIDGap + UInt32.random(in: 0...1_000_000, using: &random)
         for heartbeat in departed where next.node(named: heartbeat.name) == nil {
             // Assign a new ID, because the ID that the node claims could belong to a member.
             var record = NodeRecord(heartbeat, id: NodeID(next.nextNode))
@@ -85,7 +85,7 @@ struct RecoveryDraft {
             next.nextNode += 1
         }
         try store.replace(next, map: map)
-        let responders: Int = response.nodes.count { [.responded, .putBack].contains($0.state) }
+        let responders: Int = response.nodes.count { [.responded, .restoredFromCopy].contains($0.state) }
         let advice = PlanAdvice(response, RecoveryRequest())
         let restore: [String] = (advice.restore?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }
         let effects: [String] =

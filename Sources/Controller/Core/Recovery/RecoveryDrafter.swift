@@ -9,21 +9,22 @@ struct RecoveryDrafter {
     let isNeeded: Bool
 
     func draft(
-        _ round: Inquiry, _ vetting: Vetting, random: inout any RandomNumberGenerator
+        _ round: RecoveryRound, _ vetting: Vetting, random: inout any RandomNumberGenerator
     ) throws(ControllerError) -> RecoveryDraft {
         let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
         let ordered = vetting.trusted.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
         var maps = ordered.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
         if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
         let newest = try newestMap(of: maps)
-        let putBack = Set(
+        let restoredFromCopy = Set(
             ordered.filter { response in
                 response.isOlderThanKnown || request.restored.contains(response.heartbeat.name)
                     || maps.contains { Self.remembers($0, newer: response.heartbeat) }
             }.map(\.heartbeat.node))
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
-            witnesses: ordered.map { witness($0, in: newest, isRestored: putBack.contains($0.heartbeat.node)) })
+            witnesses: ordered.map { witness($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node)) }
+        )
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
         // Nodes that did not respond return as new members if the cluster has continued without them.
         let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
@@ -32,13 +33,14 @@ struct RecoveryDrafter {
             ordered.map { response in
                 let node = response.heartbeat.node
                 var record = self.record(
-                    of: response, in: newest, cluster: cluster, isRestored: putBack.contains(node), epoch,
+                    of: response, in: newest, cluster: cluster, isRestored: restoredFromCopy.contains(node), epoch,
                     random: &random)
                 record.isRemoved = newest.node(node) == nil && !holders.contains(node)
                 return record
             } + kept.map { NodeRecord($0) }
-        let rivals = Self.fencesController(ordered, fence: epoch, newest, restored: putBack) ? [] : silent.map(\.id)
-        let mustBeOff = Set(plan.absent + rivals).sorted()
+        let rivals =
+            Self.fencesController(ordered, fence: epoch, newest, restored: restoredFromCopy) ? [] : silent.map(\.id)
+        let nodesToStop = Set(plan.absent + rivals).sorted()
         var map = newest
         map.epoch = epoch
         map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
@@ -52,21 +54,24 @@ struct RecoveryDrafter {
         var draft = RecoveryDraft(
             response: RecoveryDocument(
                 cluster: map.name, done: false,
-                needed: isNeeded || isAhead || !putBack.isEmpty || !plan.withoutQuorum.isEmpty,
-                level: map.level, nodes: Self.rows(ordered, restored: putBack, silent: silent, vetting.outsiders),
+                needed: isNeeded || isAhead || !restoredFromCopy.isEmpty || !plan.withoutQuorum.isEmpty,
+                level: map.level,
+                nodes: Self.rows(ordered, restored: restoredFromCopy, silent: silent, vetting.outsiders),
                 partitions: map.partitions.count,
                 incomplete: Set(plan.incomplete + vetting.undecided.flatMap(\.claims)).sorted(),
-                mustBeOff: mustBeOff.map { name(of: $0, in: maps) }),
+                nodesToStop: nodesToStop.map { name(of: $0, in: maps) }),
             map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
             former: former.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? inferredPolicy(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
-            highestNode: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
+            highestNodeID: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
         Self.describe(plan, of: ordered, newest, in: &draft.response)
         return draft
     }
 
-    private func witness(_ response: Inquiry.Response, in map: ClusterMap, isRestored: Bool) -> RecoveryPlan.Witness {
+    private func witness(_ response: RecoveryRound.Response, in map: ClusterMap, isRestored: Bool)
+        -> RecoveryPlan.Witness
+    {
         let heartbeat: Heartbeat = response.heartbeat
         let node = PlacementNode(
             id: heartbeat.node, zone: heartbeat.zone,
@@ -93,13 +98,15 @@ struct RecoveryDrafter {
     }
 
     private static func describe(
-        _ plan: RecoveryPlan, of responses: [Inquiry.Response], _ map: ClusterMap, in document: inout RecoveryDocument
+        _ plan: RecoveryPlan, of responses: [RecoveryRound.Response], _ map: ClusterMap,
+        in document: inout RecoveryDocument
     ) {
         let leftBehind: [String] = responses.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
         document.leftBehind = leftBehind.isEmpty ? nil : leftBehind
         document.withoutQuorum = plan.withoutQuorum.isEmpty ? nil : plan.withoutQuorum
         document.lost = plan.lost.isEmpty ? nil : plan.lost
-        let checksum: UInt32 = CRC32C.checksum(Array("\(document.incomplete) \(plan.lost) \(document.mustBeOff)".utf8))
+        let checksum: UInt32 = CRC32C.checksum(
+            Array("\(document.incomplete) \(plan.lost) \(document.nodesToStop)".utf8))
         document.plan = String(checksum, radix: 16)
         guard document.incomplete.count < document.partitions else { return }
         let silent: [String] = document.nodes.filter { $0.state == .silent }.map(\.name)
@@ -115,14 +122,17 @@ struct RecoveryDrafter {
     private var ownEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }
 
     private static func rows(
-        _ responses: [Inquiry.Response], restored: Set<NodeID>, silent: [NodeInfo], _ outsiders: [Vetting.Outsider]
+        _ responses: [RecoveryRound.Response], restored: Set<NodeID>, silent: [NodeInfo],
+        _ outsiders: [Vetting.Outsider]
     ) -> [RecoveryDocument.Node] {
         func row(_ heartbeat: Heartbeat, _ state: RecoveryDocument.Node.State) -> RecoveryDocument.Node {
             RecoveryDocument.Node(
                 name: heartbeat.name, state: state, mapEpoch: heartbeat.mapEpoch, keys: heartbeat.keys)
         }
         let absent: [NodeInfo] = silent.filter { node in !outsiders.contains { $0.heartbeat.name == node.name } }
-        return responses.map { row($0.heartbeat, restored.contains($0.heartbeat.node) ? .putBack : .responded) }
+        return responses.map {
+            row($0.heartbeat, restored.contains($0.heartbeat.node) ? .restoredFromCopy : .responded)
+        }
             + absent.map { RecoveryDocument.Node(name: $0.name, state: .silent) }
             + outsiders.map { row($0.heartbeat, $0.isUndecided ? .unverified : .excluded) }
     }
@@ -143,7 +153,7 @@ struct RecoveryDrafter {
 
     /// Whether the responding nodes rule out an embedded controller among the nodes that did not respond.
     private static func fencesController(
-        _ responses: [Inquiry.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
+        _ responses: [RecoveryRound.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
         // The failed controller may have retired, and its last map may have reached only nodes that did not respond.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
@@ -170,7 +180,7 @@ struct RecoveryDrafter {
     }
 
     private func record(
-        of response: Inquiry.Response, in map: ClusterMap, cluster: UInt64, isRestored: Bool, _ epoch: UInt64,
+        of response: RecoveryRound.Response, in map: ClusterMap, cluster: UInt64, isRestored: Bool, _ epoch: UInt64,
         random: inout any RandomNumberGenerator
     ) -> NodeRecord {
         let heartbeat = response.heartbeat

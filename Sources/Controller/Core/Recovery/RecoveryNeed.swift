@@ -33,7 +33,7 @@ enum RecoveryNeed: Hashable, Sendable {
             "A recovery was interrupted. Until it completes, no other changes are accepted by "
                 + "\(nodes.joined(separator: ", ")). Run kv recover again"
         case .noController:
-            "No controller is active. \(Advice.pointer)"
+            "No controller is active. \(Advice.statusHint)"
         case .inProgress:
             "A recovery is in progress (kv recover). Other changes are paused"
         }

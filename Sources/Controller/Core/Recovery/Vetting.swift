@@ -27,30 +27,30 @@ struct Vetting {
         let hasLeft: Bool
     }
 
-    let trusted: [String: Inquiry.Response]
+    let trusted: [String: RecoveryRound.Response]
     /// The newest trusted map.
     let map: ClusterMap?
     /// The untrusted senders, sorted by name.
     let outsiders: [Outsider]
 
     /// - Parameter own: the controller's map, if it belongs to the cluster that is being recovered.
-    init(_ round: Inquiry, senders: [Sender], own: ClusterMap?) {
+    init(_ round: RecoveryRound, senders: [Sender], own: ClusterMap?) {
         let request: RecoveryRequest = round.request
         // An earlier recovery, or the first round of this one, may have started from the highest plausible number.
-        let ceiling: UInt64 = max(CounterRange.plausible, max(round.fence, own?.epoch ?? 0) + 1 << 32)
-        let candidates: [String: Inquiry.Response] = round.responses.filter { name, response in
+        let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, own?.epoch ?? 0) + 1 << 32)
+        let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
             request.included.contains(name)
                 || !request.excluded.contains(name) && Self.isPlausible(response, upTo: ceiling)
         }
-        func members(of map: ClusterMap?) -> [String: Inquiry.Response] {
+        func members(of map: ClusterMap?) -> [String: RecoveryRound.Response] {
             candidates.filter { name, response in
                 if request.included.contains(name) { return true }
-                guard let map else { return response.standing.permits(.testify) }
+                guard let map else { return response.standing.permits(.reportState) }
                 return response.heartbeat.credential.standing(among: map.nodes).permits(.participate)
                     && !map.isDropped(by: response.heartbeat)
             }
         }
-        var (trusted, map): ([String: Inquiry.Response], ClusterMap?) = (members(of: own), own)
+        var (trusted, map): ([String: RecoveryRound.Response], ClusterMap?) = (members(of: own), own)
         // If no member of the controller's map responds, fall back on the configuration to decide which nodes to trust.
         if trusted.keys.allSatisfy(request.included.contains) { trusted = members(of: nil) }
         while let next = Self.map(after: map?.epoch ?? 0, in: trusted) {
@@ -64,22 +64,22 @@ struct Vetting {
         }
     }
 
-    private static func map(after epoch: UInt64, in responses: [String: Inquiry.Response]) -> ClusterMap? {
+    private static func map(after epoch: UInt64, in responses: [String: RecoveryRound.Response]) -> ClusterMap? {
         responses.sorted { $0.key < $1.key }.compactMap(\.value.holdings.map).filter { $0.epoch > epoch }.min {
             $0.epoch < $1.epoch
         }
     }
 
-    private static func isPlausible(_ response: Inquiry.Response, upTo ceiling: UInt64) -> Bool {
+    private static func isPlausible(_ response: RecoveryRound.Response, upTo ceiling: UInt64) -> Bool {
         let holdings: Holdings = response.holdings
         let memberships: [Membership] = (holdings.map?.partitions ?? []) + holdings.partitions.map(\.membership)
         let ids: [NodeID] = memberships.flatMap(\.everyone) + (holdings.map?.nodes.map(\.id) ?? [])
         return memberships.reduce(holdings.highest) { max($0, $1.highestEpoch) } <= ceiling
-            && ids.reduce(response.heartbeat.node, max) <= CounterRange.plausibleNode
+            && ids.reduce(response.heartbeat.node, max) <= CounterRange.plausibleNodeLimit
     }
 
     /// Classifies an untrusted sender. Returns `nil` for a member that has merely not responded.
-    private static func outsider(_ sender: Sender, _ round: Inquiry, _ map: ClusterMap?) -> Outsider? {
+    private static func outsider(_ sender: Sender, _ round: RecoveryRound, _ map: ClusterMap?) -> Outsider? {
         let (heartbeat, name): (Heartbeat, String) = (sender.heartbeat, sender.heartbeat.name)
         let holdings: Holdings? = round.responses[name]?.holdings
         let isExcluded: Bool = round.request.excluded.contains(name)

@@ -30,21 +30,21 @@ struct Assessment {
 
     /// O(partitions).
     init(_ view: ClusterView, _ changes: PlannedChanges) {
-        let (leaders, memory): ([LeaderReport?], HealthHistory) = (view.leaders(), changes.healthHistory)
+        let (leaders, history): ([LeaderReport?], HealthHistory) = (view.leaders(), changes.healthHistory)
         let (health, memberships): (ClusterHealth, [Membership]) = (
             view.health(leaders: leaders), view.clusterMap?.partitions ?? []
         )
         let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
         let isMoving: Bool =
-            memberships.contains(where: \.isJoint) || view.now < memory.map.since + HealthHistory.planningMilliseconds
-        let observed = ObservedFailures(view, memory, health)
+            memberships.contains(where: \.isJoint) || view.now < history.map.since + HealthHistory.planningMilliseconds
+        let observed = ObservedFailures(view, history, health)
         let followed: Set<PartitionID> = Set(
             view.reports.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health
         self.observed = observed
         partitions = memberships.enumerated().map { index, membership in
             let partition: ClusterHealth.Partition = health.partition(index)
-            let replicas: ReplicaGaps.State = memory.replicas.state(of: index, partition, isMoving: membership.isJoint)
+            let replicas: ReplicaGaps.State = history.replicas.state(of: index, partition, isMoving: membership.isJoint)
             let isShort: Bool = membership.members.count < wanted
             let state: PartitionsDocument.State =
                 if leaders[index] == nil, partition.hasQuorum, followed.contains(PartitionID(UInt16(index))) {
@@ -56,7 +56,7 @@ struct Assessment {
                 } else {
                     membership.isJoint ? .moving : .ok
                 }
-            let wasLed: Bool = memory.gaps.wasLed(index) || memory.gaps.isFault(index)
+            let hadLeader: Bool = history.gaps.hadLeader(index) || history.gaps.isFault(index)
             var tolerance: ClusterHealth.Tolerance = health.tolerance(index)
             if observed.reads.contains(index) || observed.writes.contains(index) {
                 tolerance.nodes = 0
@@ -65,9 +65,9 @@ struct Assessment {
             return Partition(
                 health: partition, leader: leaders[index], state: state,
                 redundancy: RedundancyDocument(copies: partition.copies, tolerance),
-                hasLostLeader: state == .leaderless && wasLed,
+                hasLostLeader: state == .leaderless && hadLeader,
                 hasLostReplica: replicas == .incomplete || isShort && !isMoving,
-                isStarting: state == .leaderless && !wasLed || replicas == .unknown,
+                isStarting: state == .leaderless && !hadLeader || replicas == .unknown,
                 isGrowing: replicas != .incomplete && isShort && isMoving,
                 reads: partition.reads && state != .leaderless && !observed.reads.contains(index),
                 writes: partition.writes && state != .leaderless && !observed.writes.contains(index))
@@ -109,7 +109,7 @@ extension ClusterView {
             node.unstable = unstablePeers(of: record.id)
             nodes[record.id] = node
         }
-        for link in lostLinks() {
+        for link in downLinks() {
             nodes[link.from]?.unreachable.insert(link.to)
             nodes[link.to]?.unreachable.insert(link.from)
         }

@@ -6,8 +6,8 @@ enum AuthorityExpiry {
     static func notes(_ view: ClusterView, wall: Int) -> [String] {
         let now = wall / 1_000
         let ends: [(name: String, end: Int)] = view.state.members.compactMap { member in
-            guard let end = view.reports[member.id]?.authorityEnd.flatMap({ Int(exactly: $0) }),
-                end < now + Heartbeat.authorityWarningSeconds
+            guard let end = view.reports[member.id]?.caExpiry.flatMap({ Int(exactly: $0) }),
+                end < now + Heartbeat.caWarningSeconds
             else { return nil }
             return (member.name, end)
         }

@@ -18,7 +18,7 @@ struct DrainReport {
             throw ControllerError(.notReady, "There is no cluster map yet.")
         }
         let forecast = DrainForecast(draining: node.id, input)
-        let size = (view.reports[node.id]?.bytesOnDisk ?? 0) / UInt64(max(1, view.holding(node.id)))
+        let size = (view.reports[node.id]?.bytesOnDisk ?? 0) / UInt64(max(1, view.replicaCount(node.id)))
         let nodes = forecast.received.map { receiver, partitions in
             DrainPlanDocument.Node(
                 node: view.name(of: receiver), partitions: partitions, bytes: UInt64(partitions) * size,

@@ -40,7 +40,7 @@ struct FailureReport {
     /// One note for each node that is down, until its replicas begin to move.
     func notes() -> [String] {
         guard let map = view.clusterMap, !isHalted else { return [] }
-        let takers: [NodeRecord] = view.state.members.filter {
+        let receivers: [NodeRecord] = view.state.members.filter {
             view.detector.isLive($0.id) && !$0.isDraining && !view.isDegraded($0.id)
         }
         return view.state.members.compactMap { node in
@@ -48,7 +48,7 @@ struct FailureReport {
             let held: [Int] = map.partitions.indices.filter { map.partitions[$0].members.contains(node.id) }
             // A node that causes an outage is covered by `outage()`.
             guard !held.isEmpty, held.allSatisfy({ assessment.partitions[$0].health.hasQuorum }) else { return nil }
-            guard view.capacity(of: takers) >= map.policy.replicas else {
+            guard view.capacity(of: receivers) >= map.policy.replicas else {
                 return "No other node can take the replicas of \(node.name). Bring it back, or add a node"
             }
             let left: Int = status.since + view.settings.replaceAfterMilliseconds - view.now

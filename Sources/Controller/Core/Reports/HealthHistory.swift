@@ -20,19 +20,19 @@ struct HealthHistory {
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
     private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
     /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
-    let addingUntil: Int
+    let joinDeadline: Int
 
     /// - Parameter map: the map stored by an earlier process.
     init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
-        gaps = LeadershipGaps(tolerated: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
-        replicas = ReplicaGaps(tolerated: gaps.tolerated)
+        gaps = LeadershipGaps(toleranceMilliseconds: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
+        replicas = ReplicaGaps(toleranceMilliseconds: gaps.toleranceMilliseconds)
         self.map = (map?.epoch ?? 0, now)
-        addingUntil = map == nil ? now : now + Self.joiningMilliseconds
+        joinDeadline = map == nil ? now : now + Self.joiningMilliseconds
     }
 
     /// Records the current state. Call it every 100 ms.
     mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
-        gaps.step(isLed: leaders.map { $0 != nil }, now: now)
+        gaps.step(hasLeader: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
         for index in health.indices where !health[index].writes { lastOutages[index] = now }
         if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }

@@ -46,7 +46,7 @@ struct HealthReport {
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
         let steps: [AdviceDocument] = StatusAdvice(
-            view: view, wall: wall, reasons: reasons, admission: admission, alarmed: health.alarm ?? [],
+            view: view, wall: wall, reasons: reasons, admission: admission, alarmedNodes: health.alarm ?? [],
             diverged: foreignProcesses.divergedNames(view)
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
@@ -134,11 +134,11 @@ struct HealthReport {
     /// a machine with a closed port is named once, not by each of its peers.
     private func linkReasons() -> [String] {
         guard let map = view.clusterMap else { return [] }
-        var lost = view.lostLinks()
+        var lost = view.downLinks()
         var reasons: [String] = []
         while !lost.isEmpty {
-            let targets = Dictionary(grouping: lost, by: \.to).max(by: Self.isLesser)
-            let sources = Dictionary(grouping: lost, by: \.from).max(by: Self.isLesser)
+            let targets = Dictionary(grouping: lost, by: \.to).max(by: Self.hasFewerLinks)
+            let sources = Dictionary(grouping: lost, by: \.from).max(by: Self.hasFewerLinks)
             guard let targets, let sources else { break }
             let isTarget = targets.value.count >= sources.value.count
             let links = isTarget ? targets.value : sources.value
@@ -166,7 +166,7 @@ struct HealthReport {
         }
     }
 
-    private static func isLesser(
+    private static func hasFewerLinks(
         _ one: (key: NodeID, value: [PeerLink]), _ other: (key: NodeID, value: [PeerLink])
     ) -> Bool { (one.value.count, other.key) < (other.value.count, one.key) }
 
@@ -222,7 +222,7 @@ struct HealthReport {
             guard let end = view.reports[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
                 end < now + 30 * 86_400
             else { return nil }
-            let day = ControllerClock.text(ofWall: min(end, Int(CounterRange.lastSecond)) * 1_000).prefix(10)
+            let day = ControllerClock.text(ofWall: min(end, Int(CounterRange.maximumUnixSeconds)) * 1_000).prefix(10)
             return
                 "The certificate of \(member.name) \(end < now ? "expired" : "expires") on \(day). Run kv "
                 + "security init and copy the new files to its machine. The node reloads them automatically"

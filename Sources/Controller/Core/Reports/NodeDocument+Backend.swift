@@ -3,12 +3,12 @@ import KVProtocols
 
 extension NodeDocument {
     /// The maximum length of a backend's name from a heartbeat, in Unicode scalars.
-    private static let longestBackendName = 64
+    private static let maximumBackendNameLength = 64
 
     /// Copies the description of the backend from the node's latest heartbeat. Set `state` first.
     mutating func describeBackend(from heartbeat: Heartbeat) {
         let name = heartbeat.backendName ?? heartbeat.backend
-        backendName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(Self.longestBackendName)))
+        backendName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(Self.maximumBackendNameLength)))
         bytesReusable = heartbeat.bytesReusable.map { min($0, heartbeat.bytesOnDisk) }
         bytesReserved = heartbeat.bytesReserved
         gainsFromMigration = heartbeat.gainsFromMigration

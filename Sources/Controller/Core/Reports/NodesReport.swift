@@ -17,7 +17,7 @@ struct NodesReport {
             // A removed node is a problem only until its process has stopped.
             let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
             guard view.state.node(named: name)?.isRemoved != true || isRunning else { continue }
-            responses.append(stranger(name) ?? waiting(name))
+            responses.append(foreignNode(name) ?? waiting(name))
         }
         let ranks = NodeDocument.State.worstFirst
         func rank(_ node: NodeDocument) -> Int { ranks.firstIndex(of: node.state) ?? 0 }
@@ -32,7 +32,7 @@ struct NodesReport {
             guard view.isAwaited(name) else {
                 throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
             }
-            var response = stranger(name) ?? waiting(name)
+            var response = foreignNode(name) ?? waiting(name)
             response.partitions = []
             return response
         }
@@ -124,8 +124,8 @@ struct NodesReport {
 
     /// The document for a configured node that belongs to another cluster, as long as the mismatch may be the
     /// controller's fault.
-    private func stranger(_ name: String) -> NodeDocument? {
-        guard let (heartbeat, heardAt) = recovery.stranger(name, view) else { return nil }
+    private func foreignNode(_ name: String) -> NodeDocument? {
+        guard let (heartbeat, heardAt) = recovery.foreignNode(name, view) else { return nil }
         let silent = max(0, view.now - heardAt)
         let isUp = silent < view.settings.failAfterMilliseconds
         let reason =

@@ -19,7 +19,7 @@ struct ObservedFailures {
     /// enough for a report within 10 s.
     private static let minimumDurationMilliseconds: Int = 8_000
     /// How long requests continue to fail after an outage has ended, while leaders are elected.
-    private static let aftermathMilliseconds: Int = 2_000
+    private static let postOutageMilliseconds: Int = 2_000
     private static let maximumCauses: Int = 6
 
     private(set) var reads: Set<Int> = []
@@ -28,7 +28,7 @@ struct ObservedFailures {
     private var since: Int = 0
 
     /// O(nodes), plus the size of the reported failures.
-    init(_ view: ClusterView, _ memory: HealthHistory, _ health: ClusterHealth) {
+    init(_ view: ClusterView, _ history: HealthHistory, _ health: ClusterHealth) {
         let count: Int = view.clusterMap?.partitions.count ?? 0
         let all: [Series] = Self.series(view)
         let delays: [Series] = all.filter { $0.requests.cause == .slowCommit }
@@ -45,7 +45,7 @@ struct ObservedFailures {
                 // Skip the partitions with an outage, which is reported separately.
                 let failing: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
                     $0 < count && health.partition($0).writes
-                        && !Self.hasEnded(series, with: memory.lastOutages[$0], view)
+                        && !Self.hasEnded(series, with: history.lastOutages[$0], view)
                 }
                 guard !failing.isEmpty else { continue }
                 if series.requests.isWrite { writes.formUnion(failing) } else { reads.formUnion(failing) }
@@ -60,7 +60,7 @@ struct ObservedFailures {
     private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
         // An embedded controller often starts because an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
-        return series.last <= end + aftermathMilliseconds && view.now >= end + 2 * aftermathMilliseconds
+        return series.last <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
     }
 
     /// The failures that the nodes report. Nodes that are down or isolated are skipped: they are reported separately,
@@ -68,7 +68,7 @@ struct ObservedFailures {
     private static func series(_ view: ClusterView) -> [Series] {
         view.state.members.flatMap { node -> [Series] in
             guard let failures = view.reports[node.id]?.failures, let status = view.detector.status(of: node.id),
-                status.condition.isLive, !view.isCutOff(node.id)
+                status.condition.isLive, !view.isIsolated(node.id)
             else { return [] }
             return failures.map {
                 Series(
@@ -83,7 +83,7 @@ struct ObservedFailures {
         var periods: [[Series]] = []
         var end: Int = .min
         for series in all.sorted(by: { $0.first < $1.first }) {
-            if series.first > end + Int(FailedRequests.longestPause) { periods.append([]) }
+            if series.first > end + Int(FailedRequests.maximumGapMilliseconds) { periods.append([]) }
             periods[periods.count - 1].append(series)
             end = max(end, series.last)
         }

@@ -11,7 +11,7 @@ struct PlannedChanges {
 
     /// The state of a partition without a leader.
     func leaderlessState(_ partition: Int, _ membership: Membership) -> PartitionsDocument.State {
-        guard healthHistory.gaps.wasLed(partition), !healthHistory.gaps.isFault(partition), canElect(membership)
+        guard healthHistory.gaps.hadLeader(partition), !healthHistory.gaps.isFault(partition), canElect(membership)
         else {
             return .leaderless
         }
@@ -41,12 +41,12 @@ struct PlannedChanges {
     /// Whether the node has been drained for its removal, and has reported that it is stopping.
     func isLeaving(_ node: NodeID) -> Bool {
         view.reports[node]?.isStopping == true && view.state.members.contains { $0.id == node && $0.isRemoving }
-            && view.holding(node) == 0
+            && view.replicaCount(node) == 0
     }
 
     /// Whether an operator has just added the node to the configuration.
     func isBeingAdded(_ name: String) -> Bool {
-        view.state.node(named: name) == nil && rejections[name] == nil && view.now < healthHistory.addingUntil
+        view.state.node(named: name) == nil && rejections[name] == nil && view.now < healthHistory.joinDeadline
     }
 
     /// Notes about planned changes in progress.

@@ -49,7 +49,7 @@ package enum PolicyForecast {
             (plan.added, plan.removed) = (plan.added + added, plan.removed + removed)
         }
         let stored: UInt64 = view.reports.values.reduce(0) { $0 + $1.bytesOnDisk }
-        let replicas: Int = view.reports.keys.reduce(0) { $0 + view.holding($1) }
+        let replicas: Int = view.reports.keys.reduce(0) { $0 + view.replicaCount($1) }
         plan.bytes = stored / UInt64(max(1, replicas)) * UInt64(plan.added)
         return plan
     }

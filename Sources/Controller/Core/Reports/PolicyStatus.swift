@@ -11,7 +11,7 @@ struct PolicyStatus {
     /// The file can only raise the replication factor and the write quorum. Otherwise a mistake, or an old file that
     /// earlier releases ignored, could lower them, and the operator would notice only when a disk fails.
     var wantedPolicy: ReplicationPolicy {
-        if let said = view.state.policy { return said }
+        if let commanded = view.state.policy { return commanded }
         guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
         return map.policy
     }
@@ -41,12 +41,13 @@ struct PolicyStatus {
         // A standby lacks the record of `kv policy`, and would advise undoing that command.
         guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
         if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
-            return "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
+            return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(wantedPolicy)) when the "
                 + "upgrade is finished (kv upgrade)"
         }
         guard configured != wantedPolicy, configured != view.state.overriddenPolicy else { return nil }
         let cause: String = view.state.policy == nil ? "is weaker than the current policy" : "kv policy has overridden,"
-        return "The controller's configuration specifies \(Self.words(configured)), which \(cause) and is not applied "
+        return
+            "The controller's configuration specifies \(Self.describe(configured)), which \(cause) and is not applied "
             + "automatically. To apply it, run \(Self.command(for: configured))"
     }
 
@@ -122,7 +123,7 @@ struct PolicyStatus {
             && (partition.quorum ?? view.clusterMap?.unsizedPolicy.quorum) == policy.quorum
     }
 
-    static func words(_ policy: ReplicationPolicy) -> String {
+    static func describe(_ policy: ReplicationPolicy) -> String {
         "replication factor \(policy.replicas) (write quorum \(policy.write), read quorum "
             + "\(policy.read))"
     }

@@ -9,12 +9,12 @@ struct Standby {
     /// elections.
     private static let delay: Int = 1_000
     /// An upper bound on the interval at which a node without a controller searches for one.
-    private static let longestSearch: Int = 5_000
+    private static let maximumSearchInterval: Int = 5_000
     /// The interval of the simulated ticks. It is shorter than the gap that the failure detector interprets as a pause
     /// of its own process.
     private static let tickInterval: Int = 500
     /// Discards all output, because a standby's events are not part of the cluster's history.
-    private static let silence = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
+    private static let noOpLogger = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
 
     /// One period without a controller.
     private struct Period {
@@ -40,7 +40,7 @@ struct Standby {
     }
 
     /// Records a heartbeat that no controller in this process will handle.
-    mutating func hear(_ heartbeat: Heartbeat, _ status: SystemStatus) throws(StorageError) {
+    mutating func recordHeartbeat(_ heartbeat: Heartbeat, _ status: SystemStatus) throws(StorageError) {
         guard let map = status.map, heartbeat.cluster == map.cluster, heartbeat.isCopy != true,
             map.node(heartbeat.node)?.name == heartbeat.name, !isDropped(by: heartbeat, in: map)
         else { return }
@@ -64,7 +64,7 @@ struct Standby {
         if current.core?.clusterMap?.epoch != map.epoch {
             // The random generator is used only for IDs that never leave this core.
             current.core = try ControllerCore(
-                settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence,
+                settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.noOpLogger,
                 clock: clock,
                 random: SystemRandomNumberGenerator())
             current.tickedAt = now
@@ -82,7 +82,9 @@ struct Standby {
     }
 
     private func currentPeriod(now: Int) -> Period {
-        if let period, now - period.confirmedAt < Self.longestSearch + settings.heartbeatMilliseconds { return period }
+        if let period, now - period.confirmedAt < Self.maximumSearchInterval + settings.heartbeatMilliseconds {
+            return period
+        }
         return Period(begunAt: now, confirmedAt: now, tickedAt: now)
     }
 
@@ -94,7 +96,7 @@ struct Standby {
         let running: Set<NodeID> = Set(map.nodes.map(\.id).filter { $0 == own || status.connected.contains($0) })
         return StandbyContext(
             host: host, leader: status.leader, running: running,
-            unheard: running.filter { node in period.heardAt[node].map { now - $0 > window } ?? true })
+            withoutHeartbeat: running.filter { node in period.heardAt[node].map { now - $0 > window } ?? true })
     }
 }
 
@@ -107,5 +109,5 @@ struct StandbyContext {
     /// The host, and the peers to which the host has a link.
     let running: Set<NodeID>
     /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.
-    let unheard: Set<NodeID>
+    let withoutHeartbeat: Set<NodeID>
 }

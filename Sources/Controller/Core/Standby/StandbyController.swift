@@ -43,9 +43,9 @@ package actor StandbyController {
         }
     }
 
-    /// See `Standby.hear`.
-    package func hear(_ heartbeat: Heartbeat) {
-        do { try standby.hear(heartbeat, status()) } catch { report(error) }
+    /// See `Standby.recordHeartbeat`.
+    package func recordHeartbeat(_ heartbeat: Heartbeat) {
+        do { try standby.recordHeartbeat(heartbeat, status()) } catch { report(error) }
     }
 
     /// A read-only controller for one request; see `Standby.core`.

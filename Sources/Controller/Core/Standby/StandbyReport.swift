@@ -15,8 +15,8 @@ struct StandbyReport {
     }
 
     /// The nodes that appear to be running, but whose state is unknown.
-    private var unheard: [NodeID] {
-        guard standbyContext.host == nil else { return standbyContext.unheard.sorted() }
+    private var withoutHeartbeat: [NodeID] {
+        guard standbyContext.host == nil else { return standbyContext.withoutHeartbeat.sorted() }
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
     }
 
@@ -59,15 +59,15 @@ struct StandbyReport {
     }
 
     /// The problems that nodes have reported themselves.
-    private static func firstHand(_ health: HealthDocument) -> [Reason] {
+    private static func selfReportedReasons(_ health: HealthDocument) -> [Reason] {
         zip(health.reasonCodes ?? [], zip(health.reasons, health.reasonNodes ?? []))
             .map { Reason($0, $1.0, node: $1.1) }
             .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
     }
 
-    /// Removes the conclusions that depend on the heartbeats of the nodes in `unheard`.
+    /// Removes the conclusions that depend on the heartbeats of the nodes in `withoutHeartbeat`.
     func restrict(_ state: inout StateDocument) {
-        let names: [String] = unheard.map(view.name)
+        let names: [String] = withoutHeartbeat.map(view.name)
         guard !names.isEmpty, view.leftBehind.isEmpty else { return }
         let absence: Reason =
             standbyContext.host.map {
@@ -77,7 +77,7 @@ struct StandbyReport {
             .partialView,
             "This view is partial, because it lacks the heartbeats of \(Wording.list(names)). The state of the "
                 + "partitions is unknown; kv status --probe tests each node")
-        let reasons: [Reason] = [absence, partial] + Self.firstHand(state.health)
+        let reasons: [Reason] = [absence, partial] + Self.selfReportedReasons(state.health)
         state.health.verdict = .degraded
         state.health.reasons = reasons.map(\.message)
         state.health.reasonCodes = reasons.map(\.code)

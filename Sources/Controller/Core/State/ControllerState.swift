@@ -42,7 +42,7 @@ struct ControllerState: Hashable, Sendable, Codable {
 
 extension ControllerState {
     /// Turns the drain of a node whose data is lost into a repair, unless a repair has already started.
-    mutating func lose(_ node: NodeID) {
+    mutating func convertDrainToRepair(_ node: NodeID) {
         guard let drain = work.firstIndex(where: { $0.kind == .drain && $0.node == node }) else { return }
         if work.contains(where: { $0.kind == .repair && $0.node == node }) {
             work.remove(at: drain)

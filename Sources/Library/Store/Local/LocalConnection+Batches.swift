@@ -12,14 +12,14 @@ extension LocalConnection {
     /// A validated operation of a batch or a transaction.
     private struct Item: BatchPart {
         let key: String
-        private let place: Key
+        private let parsedKey: Key
         private let action: BatchOperation.Action
         private let keepsTTL: Bool
         private var seconds: Double?
 
         init(_ operation: BatchOperation) throws(StoreError) {
             key = operation.key
-            place = try Arguments.key(operation.key)
+            parsedKey = try Arguments.key(operation.key)
             action = operation.action
             keepsTTL = operation.keepsTTL
             switch action {
@@ -34,18 +34,19 @@ extension LocalConnection {
         var isWrite: Bool { action != .get }
 
         var length: Int {
-            if case .put(let value, _) = action { place.bytes.count + value.count } else { place.bytes.count }
+            if case .put(let value, _) = action { parsedKey.bytes.count + value.count } else { parsedKey.bytes.count }
         }
 
         /// The operation, with its TTL measured from now.
         var operation: Operation {
             switch action {
-            case .get: .get(place)
-            case .delete: .delete(place, .none)
+            case .get: .get(parsedKey)
+            case .delete: .delete(parsedKey, .none)
             case .put(let value, _):
                 .put(
-                    place, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(seconds), .none)
-            case .increment(let amount, _): .increment(place, by: amount, expiresAt: TimeToLive.expiry(seconds))
+                    parsedKey, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(seconds),
+                    .none)
+            case .increment(let amount, _): .increment(parsedKey, by: amount, expiresAt: TimeToLive.expiry(seconds))
             }
         }
     }
@@ -61,7 +62,7 @@ extension LocalConnection {
             let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
                 completion throws(ServiceError) in
                 try attempt.service.startBatch(
-                    operations, isOrdered: true, timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    operations, isOrdered: true, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
                     lease: MemoryLease(attempt.service.responses)
                 ) { started in
                     switch started {
@@ -89,7 +90,7 @@ extension LocalConnection {
             let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
                 completion throws(ServiceError) in
                 try attempt.service.transact(
-                    transaction, timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    transaction, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
                     lease: MemoryLease(attempt.service.responses), expansion: 1
                 ) { completion(.success($0)) }
             }

@@ -44,7 +44,7 @@ extension LocalConnection {
                 try await service.scan(
                     Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .only,
                     deletes ? .delete : .count,
-                    timeout: attempt.nodeMilliseconds, as: Self.grant)
+                    timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant)
             }
             if let failure { throw StoreError(StatusMapping.problem(ofScan: failure), isWrite: deletes) }
             return progress

@@ -10,7 +10,7 @@ extension LocalConnection {
     ) async throws(StoreError) -> [SessionStep.Result] {
         let seconds = try Arguments.seconds(ttl)
         let operations = try steps.map(SessionOperation.init)
-        let results = try await frontEnd.openListener(isWrite: true).perform(isWrite: true, within: limit) {
+        let results = try await frontEnd.requireListener(isWrite: true).perform(isWrite: true, within: limit) {
             service throws(ServiceError) in
             try await service.run(
                 session: operations, ttl: seconds, timeout: Attempts.serverMilliseconds(within: limit), as: Self.grant,

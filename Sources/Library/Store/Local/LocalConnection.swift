@@ -15,7 +15,7 @@ struct LocalConnection: StoreConnection {
         let limit: Duration
 
         var service: KeyService { listener.service }
-        var nodeMilliseconds: Int { Attempts.serverMilliseconds(within: limit) }
+        var nodeTimeoutMilliseconds: Int { Attempts.serverMilliseconds(within: limit) }
     }
 
     private struct Receiver: ResultReceiver {
@@ -32,7 +32,7 @@ struct LocalConnection: StoreConnection {
     let frontEnd: LocalFrontEnd
     let timeout: Duration
 
-    var holders: Holders? { frontEnd.holders }
+    var holders: HolderCounter? { frontEnd.holders }
 
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 
@@ -48,9 +48,10 @@ struct LocalConnection: StoreConnection {
         isWrite: Bool, _ attempts: inout Attempts, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
         try await attempts.run(isWrite: isWrite) { attempts throws(StoreError) in
-            let listener = try frontEnd.openListener(isWrite: isWrite)
+            let listener = try frontEnd.requireListener(isWrite: isWrite)
             return try await body(
-                Attempt(listener: listener, limit: attempts.share(isWrite: isWrite, leavesTime: false)))
+                Attempt(
+                    listener: listener, limit: attempts.attemptTimeout(isWrite: isWrite, reservesFailoverTime: false)))
         }
     }
 
@@ -61,9 +62,10 @@ struct LocalConnection: StoreConnection {
             let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
                 completion throws(ServiceError) in
                 try attempt.service.submit(
-                    operation, timeout: attempt.nodeMilliseconds, as: Self.grant, to: Receiver(completion: completion))
+                    operation, timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant,
+                    to: Receiver(completion: completion))
             }
-            let result = BatchResult(outcome, of: operation, isAlone: true)
+            let result = BatchResult(outcome, of: operation, isSingleCall: true)
             if let error = result.error { throw error }
             return result
         }
@@ -104,9 +106,9 @@ struct LocalConnection: StoreConnection {
                 service throws(ServiceError) in
                 try await service.execute(
                     operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
-                    timeout: attempt.nodeMilliseconds, as: Self.grant, lease: MemoryLease(service.responses))
+                    timeout: attempt.nodeTimeoutMilliseconds, as: Self.grant, lease: MemoryLease(service.responses))
             }
-            let result = BatchResult(executed.outcome, of: operation, isAlone: true)
+            let result = BatchResult(executed.outcome, of: operation, isSingleCall: true)
             if let error = result.error { throw error }
             return try required(result.version)
         }
@@ -138,11 +140,12 @@ struct LocalConnection: StoreConnection {
             let executed = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
                 service throws(ServiceError) in
                 try await service.setExpiry(
-                    of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeTimeoutMilliseconds,
+                    as: Self.grant,
                     lease: MemoryLease(service.responses))
             }
             let result = BatchResult(
-                executed.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isAlone: true)
+                executed.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isSingleCall: true)
             if let error = result.error { throw error }
             return result.version.map { Expiry(version: $0, until: expiresAt) }
         }

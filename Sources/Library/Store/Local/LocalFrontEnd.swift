@@ -17,12 +17,12 @@ final class LocalFrontEnd: NodeHost {
 
     /// A hint that is appended to the node's `no_map` reason. That reason alone does not help an application developer,
     /// who does not run a controller.
-    private static let foundingHint =
+    private static let bootstrapHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 
     let hasNoPredecessor: Bool
     let departure = DepartureRequest()
-    let holders = Holders()
+    let holders = HolderCounter()
     private let node: String
     private let state = Mutex(State())
     private let isStopping = Atomic(false)
@@ -53,7 +53,7 @@ final class LocalFrontEnd: NodeHost {
     func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
     /// - Throws: a retryable error, unless the node is serving.
-    func openListener(isWrite: Bool) throws(StoreError) -> LocalListener {
+    func requireListener(isWrite: Bool) throws(StoreError) -> LocalListener {
         if let listener { return listener }
         let cause = state.locked { $0.delay }.map { ": \($0.message)" }
         throw .notRunning(node, cause ?? "; call its run(), or add it to a ServiceGroup", isWrite: isWrite)
@@ -79,11 +79,11 @@ final class LocalFrontEnd: NodeHost {
         }
         let mayBeNew: Bool = !status.reasonCodes.contains("node_rejected")
         var problems = zip(status.reasonCodes, status.reasons).map { code, reason in
-            Problem(code: code, description: code == "no_map" && mayBeNew ? "\(reason); \(Self.foundingHint)" : reason)
+            Problem(code: code, description: code == "no_map" && mayBeNew ? "\(reason); \(Self.bootstrapHint)" : reason)
         }
-        if let finding = listener.checks.corruption() {
+        if let corruptionReason = listener.checks.corruption() {
             let code = NodeCondition.Code.backendCorrupt.rawValue
-            problems.insert(Problem(code: code, description: "the backend is corrupt: \(finding)"), at: 0)
+            problems.insert(Problem(code: code, description: "the backend is corrupt: \(corruptionReason)"), at: 0)
         }
         let obstacle = isStopping.load(ordering: .relaxed) ? "the node is stopping" : listener.checks.rolloutObstacle()
         return StoreNode.Health(

@@ -26,8 +26,8 @@ extension StoreError {
 
 extension BatchResult {
     /// The result of one operation. An absent key is not an error.
-    /// - Parameter isAlone: whether the operation was a single call, whose error also includes the key's version.
-    init(_ outcome: Outcome, of operation: Operation, isAlone: Bool = false) {
+    /// - Parameter isSingleCall: whether the operation was a single call, whose error also includes the key's version.
+    init(_ outcome: Outcome, of operation: Operation, isSingleCall: Bool = false) {
         do throws(Problem) {
             switch (
                 try StatusMapping.success(of: OperationResult(outcome: outcome, leader: nil), to: operation), operation
@@ -45,7 +45,8 @@ extension BatchResult {
                 return
             }
             self.init(
-                error: StoreError(error, isWrite: operation.isWrite, version: isAlone ? outcome.currentVersion : nil))
+                error: StoreError(
+                    error, isWrite: operation.isWrite, version: isSingleCall ? outcome.currentVersion : nil))
         }
     }
 }

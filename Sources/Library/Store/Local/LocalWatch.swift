@@ -18,9 +18,9 @@ extension LocalConnection {
             target.isKey
             ? WatchRequest(key: try Arguments.key(target.text), values: target.values, after: after)
             : WatchRequest(prefix: Array(target.text.utf8), values: target.values, after: after)
-        let listener = try frontEnd.openListener(isWrite: false)
+        let listener = try frontEnd.requireListener(isWrite: false)
         let admitted = try await listener.perform(
-            isWrite: false, within: attempts.share(isWrite: false, leavesTime: false)
+            isWrite: false, within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: false)
         ) { service throws(ServiceError) in
             try await service.watch(request, as: Self.grant) { true }
         }
@@ -97,10 +97,10 @@ private final class LocalWatch: WatchSource {
             admitted.makeIDs(for: LocalConnection.grant), heartbeat: target.heartbeat ?? .seconds(1))
         var failure: (any Error)?
         do {
-            try await admitted.run { news in
-                var items = news.changes.indices.map { item(news, $0, values: target.values) }
-                var bytes = news.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
-                if let mark = positions.mark(after: news) {
+            try await admitted.run { watchReport in
+                var items = watchReport.changes.indices.map { item(watchReport, $0, values: target.values) }
+                var bytes = watchReport.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
+                if let mark = positions.mark(after: watchReport) {
                     items.append(
                         mark.isReset
                             ? .reset(position: mark.id) : .heartbeat(position: mark.id, isBehind: mark.isBehind))
@@ -117,13 +117,14 @@ private final class LocalWatch: WatchSource {
         queue.finish(throwing: failure)
     }
 
-    private static func item(_ news: WatchReport, _ index: Int, values: Bool) -> WatchItem {
-        let (key, record) = (news.changes[index].key, news.changes[index].record)
+    private static func item(_ watchReport: WatchReport, _ index: Int, values: Bool) -> WatchItem {
+        let (key, record) = (watchReport.changes[index].key, watchReport.changes[index].record)
         let change = Change(
             kind: !record.isTombstone ? .put : record.expiresAt == 0 ? .delete : .expire, key: key.description,
             value: values ? record.value : nil, version: record.version,
             expiresAt: record.expiresAt == 0 ? nil : record.expiresAt,
-            transaction: news.changes[index].transaction?.description, isLast: news.endsTransaction(at: index))
+            transaction: watchReport.changes[index].transaction?.description,
+            isLast: watchReport.endsTransaction(at: index))
         return .change(change.kind) { change }
     }
 }

@@ -112,7 +112,7 @@ final class ApplicationCalls {
         abandon(isLeaderLost: true) { context.now >= ($0.supersededAt ?? context.now) + Self.lastResponseMilliseconds }
     }
 
-    func lose(_ peer: NodeID, wasLeaving: Bool) {
+    func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
         relays = relays.filter { $0.value.node != peer }
         abandon(isLeaderLost: !wasLeaving) { $0.node == peer }
     }
@@ -127,7 +127,7 @@ final class ApplicationCalls {
     }
 
     private func follow(_ hint: NodeID?, of node: NodeID, in partition: PartitionID) {
-        guard let hint, hint != node, hint != cluster.me else { return operations.distrust(node, partition) }
+        guard let hint, hint != node, hint != cluster.me else { return operations.invalidateLeader(node, partition) }
         if peers.connected.contains(hint) {
             operations.note(leader: hint, of: partition)
         } else {
@@ -149,7 +149,7 @@ final class ApplicationCalls {
         guard !calls.isEmpty else { return }
         for id in calls.filter({ isLost($0.value) }).keys.sorted() {
             guard let call = calls.removeValue(forKey: id) else { continue }
-            if isLeaderLost, !peers.leavers.contains(call.node) { call.onLeaderLoss() }
+            if isLeaderLost, !peers.stoppingNodes.contains(call.node) { call.onLeaderLoss() }
             call.completion(.unknown)
         }
     }

@@ -71,20 +71,22 @@ final class ApplicationWorker: PartitionReader, Sendable {
     func read(_ keys: [Key]) throws -> [Record?] {
         try checkCancellation()
         guard !keys.isEmpty else { return [] }
-        return try ask { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
+        return try readOnCore { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
     }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
         try checkCancellation()
         let request = ListRequest(keysWith: prefix, after: after, limit: limit)
-        return try ask { [partition] reads, finish in reads.list(partition, request, liveAt: wall, completion: finish) }
+        return try readOnCore { [partition] reads, finish in
+            reads.list(partition, request, liveAt: wall, completion: finish)
+        }
     }
 
     private func checkCancellation() throws {
         if state.update({ $0.isCancelled[$0.runningID] == true }) { throw CancellationError() }
     }
 
-    private func ask<Value: Sendable>(
+    private func readOnCore<Value: Sendable>(
         _ start: @escaping @Sendable (LocalReads, @escaping (Result<Value, StorageError>) -> Void) -> Void
     ) throws -> Value {
         let result = Monitor<Result<Value, StorageError>?>(nil)

@@ -25,7 +25,7 @@ final class Applications {
     }
 
     /// Whether an outcome has arrived since the last `advance`.
-    var hasNews: Bool { running.contains { $0.host.hasNews } }
+    var hasNewOutcomes: Bool { running.contains { $0.host.hasNewOutcomes } }
 
     func leads(_ partition: PartitionID) -> Bool { replicas[partition]?.machine.isLeading == true }
 
@@ -34,7 +34,7 @@ final class Applications {
     ) {
         // Without a quorum, an application would hold the request until one returns, and the caller would not know the
         // outcome.
-        guard replicas[partition]?.machine.isStranded != true else { return reply(.refused(.electing)) }
+        guard replicas[partition]?.machine.lacksQuorumToSync != true else { return reply(.refused(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)
         }
@@ -54,7 +54,7 @@ final class Applications {
         guard !running.isEmpty else { return }
         stop { !$0.isCurrent }
         for entry in running {
-            entry.host.hasNews = false
+            entry.host.hasNewOutcomes = false
             entry.application.advance()
             entry.host.delayHandOver(entry.application.delaysHandOver)
         }

@@ -7,10 +7,10 @@ import Logging
 final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
     /// How many milliseconds an application can delay a leadership transfer, during which clients wait.
-    private static let longestDelay: UInt64 = 250
+    private static let maximumDelayMilliseconds: UInt64 = 250
 
     let partition: PartitionID
-    var hasNews = false
+    var hasNewOutcomes = false
     private let ballot: Ballot
     private let context: CoreContext
     private let replicas: Replicas
@@ -50,13 +50,13 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         // leadership transfer.
         if isClosing { operations.rejectQueued(ofApplicationIn: partition) }
         closingSince = isClosing ? closingSince ?? now : nil
-        let delays = isWanted && now < (closingSince ?? now) + Self.longestDelay
+        let delays = isWanted && now < (closingSince ?? now) + Self.maximumDelayMilliseconds
         guard exchange(&isDelayingHandOver, with: delays) != delays else { return }
         replica.delayClosing(delays)
         guard !delays, closingSince.take() != nil else { return }
         // Tick now, because the application may be busy again by the next regular tick.
         replicas.step(partition, .tick)
-        hasNews = true
+        hasNewOutcomes = true
     }
 
     func stop() {
@@ -83,7 +83,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         operations.begin(
             partition, operation, deadline: now + Self.timeout(of: operation),
             from: .application(ballot) { [self] outcome in
-                hasNews = true
+                hasNewOutcomes = true
                 completion(outcome)
             })
     }

@@ -80,14 +80,14 @@ final class ClusterState {
 
     /// Records that the node has served in this boot. If a recovery has dropped the node, its data may now have writes
     /// that exist nowhere else.
-    func noteService() {
+    func recordServing() {
         guard servedBoot != identity.boot else { return }
         service = Service(node: me, boot: identity.boot)
         context.save(service, as: Self.serviceName)
     }
 
     /// Stores the first report that a recovery has dropped this node. Returns whether the report is new.
-    func noteDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
+    func recordDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
         guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
             evidence.holds(for: me, map: map, fence: fence)
@@ -111,7 +111,7 @@ final class ClusterState {
             context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
         (self.map, mapPosition) = (map, context.storage.appended)
-        takeIncarnation(from: map)
+        adoptIncarnation(from: map)
         return true
     }
 
@@ -123,7 +123,7 @@ final class ClusterState {
     func adopt(_ identity: NodeIdentity) {
         self.identity = identity
         do {
-            context.storage.saveNode(Self.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+            context.storage.saveNodeMetadata(Self.identityName, try Array(JSONEncoder.sorting.encode(identity)))
         } catch {
             context.logger.error("failed to save the node identity", metadata: ["error": "\(error)"])
         }
@@ -132,7 +132,7 @@ final class ClusterState {
     /// Raises the fence to `epoch` and stores it. Returns `false` if the fence is already at least that high.
     func raiseFence(to epoch: UInt64) -> Bool {
         guard epoch > fence else { return false }
-        context.storage.saveNode(Self.fenceName, Array(String(epoch).utf8))
+        context.storage.saveNodeMetadata(Self.fenceName, Array(String(epoch).utf8))
         (fence, fencePosition) = (epoch, context.storage.appended)
         context.logger.notice("cluster recovery started", metadata: ["kv.fence": "\(epoch)"])
         return true
@@ -154,7 +154,7 @@ final class ClusterState {
 
     /// Adopts the incarnation that a recovery's map assigns to this node. A data directory that was restored from a
     /// copy gets a new incarnation, so that the original machine is not mistaken for this node if it comes back.
-    private func takeIncarnation(from map: ClusterMap) {
+    private func adoptIncarnation(from map: ClusterMap) {
         guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
         else { return }
         var renewed = identity

@@ -10,20 +10,20 @@ final class ControllerSession: Sendable {
         var trust = ControllerTrust()
         var position: StartPosition
         var objection: ControllerTrust.Objection?
-        var sentence: String?
+        var explanation: String?
         var rejoinReason: String?
         /// The controller that must be sent this node's `Holdings`; 0 means the next one that responds.
         var holdingsRecipient: UInt64?
         /// The last controller that was sent the holdings unsolicited.
-        var told: UInt64?
+        var lastHoldingsRecipient: UInt64?
         var checksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
-        var aside: [String]?
-        var asideSeen: UInt64 = 0
-        var trafficAt: UInt64 = 0
+        var setAsidePaths: [String]?
+        var setAsideCheckedAt: UInt64 = 0
+        var trafficReportedAt: UInt64 = 0
     }
 
     /// The interval between checks for whether an operator has removed the directories that were moved aside.
-    private static let asideMilliseconds: UInt64 = 10_000
+    private static let setAsideCheckMilliseconds: UInt64 = 10_000
     private static let trafficMilliseconds: UInt64 = 4_900
 
     private let directory: DataDirectory
@@ -36,7 +36,7 @@ final class ControllerSession: Sendable {
     }
 
     /// Why the controller's last reply was ignored, as a human-readable sentence.
-    var distrustReason: String? { state.locked { $0.sentence } }
+    var distrustReason: String? { state.locked { $0.explanation } }
 
     /// Why this node must restart with an empty data directory; `nil` if it need not.
     var rejoinReason: String? { state.locked { $0.rejoinReason } }
@@ -46,7 +46,7 @@ final class ControllerSession: Sendable {
     ///   reason.
     func evaluate(
         _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
-    ) -> (isTrusted: Bool, news: String?) {
+    ) -> (isTrusted: Bool, changedReason: String?) {
         state.locked { state in
             if let ballot = reply.ballot, ballot != .zero {
                 let isForeign = reply.cluster != cluster
@@ -55,15 +55,15 @@ final class ControllerSession: Sendable {
                 state.trust.noteResponse(number, now: now)
             }
             let objection = state.trust.objection(to: reply, cluster: cluster, epoch: epoch)
-            let isNews = objection != state.objection
+            let hasObjectionChanged = objection != state.objection
             state.objection = objection
-            state.sentence = objection?.sentence(cluster: cluster, epoch: epoch)
-            return (objection == nil, isNews ? state.sentence : nil)
+            state.explanation = objection?.explanation(cluster: cluster, epoch: epoch)
+            return (objection == nil, hasObjectionChanged ? state.explanation : nil)
         }
     }
 
     /// The journal position to report to the controller: see `StartPosition`.
-    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.shown(durable) } }
+    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.reported(durable) } }
     func welcomed() { state.locked { $0.position.welcomed() } }
 
     /// The controller that must be sent this node's holdings. When this is not `nil`, the next heartbeat carries them.
@@ -74,7 +74,7 @@ final class ControllerSession: Sendable {
     ///   them.
     func scheduleHoldings(to controller: UInt64 = 0) {
         state.locked { state in
-            guard controller == 0 || state.told != controller else { return }
+            guard controller == 0 || state.lastHoldingsRecipient != controller else { return }
             state.holdingsRecipient = controller
         }
     }
@@ -84,7 +84,7 @@ final class ControllerSession: Sendable {
         state.locked { state in
             guard let holdingsRecipient else { return }
             state.holdingsRecipient = nil
-            if holdingsRecipient != 0 { state.told = holdingsRecipient }
+            if holdingsRecipient != 0 { state.lastHoldingsRecipient = holdingsRecipient }
         }
     }
 
@@ -102,14 +102,16 @@ final class ControllerSession: Sendable {
     /// `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
     func setAside(now: UInt64) -> [String]? {
         let known = state.locked { state -> [String]? in
-            if state.aside != nil, now < state.asideSeen + Self.asideMilliseconds { return state.aside }
-            state.asideSeen = now
+            if state.setAsidePaths != nil, now < state.setAsideCheckedAt + Self.setAsideCheckMilliseconds {
+                return state.setAsidePaths
+            }
+            state.setAsideCheckedAt = now
             return nil
         }
         if let known { return known.isEmpty ? nil : known }
         // Only startup adds such directories, so the data directory, which may have many entries, is listed only once.
-        let found = directory.keptAside(of: state.locked { $0.aside })
-        state.locked { $0.aside = found }
+        let found = directory.setAsideDirectories(of: state.locked { $0.setAsidePaths })
+        state.locked { $0.setAsidePaths = found }
         return found.isEmpty ? nil : found
     }
 
@@ -117,8 +119,8 @@ final class ControllerSession: Sendable {
     /// interval.
     func isTrafficDue(now: UInt64) -> Bool {
         state.locked { state in
-            guard now >= state.trafficAt + Self.trafficMilliseconds else { return false }
-            state.trafficAt = now
+            guard now >= state.trafficReportedAt + Self.trafficMilliseconds else { return false }
+            state.trafficReportedAt = now
             return true
         }
     }

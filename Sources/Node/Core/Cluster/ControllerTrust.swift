@@ -15,10 +15,10 @@ struct ControllerTrust: Sendable {
 
     /// If two controllers respond, one of them must be silent for this long before the other is trusted.
     static let silenceMilliseconds: UInt64 = 5_000
-    private static let maximumNumbers = 8
+    private static let maximumResponders = 8
 
     /// The numbers of the controllers that responded within `silenceMilliseconds`, most recent last.
-    private var heard: [(number: UInt64, at: UInt64)] = []
+    private var responders: [(number: UInt64, at: UInt64)] = []
     private(set) var isContested = false
     private var elected: (ballot: Ballot, at: UInt64)?
 
@@ -27,21 +27,21 @@ struct ControllerTrust: Sendable {
     /// `silenceMilliseconds`, because restoring the voters from copies lowers their ballots.
     mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
         if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
-        (elected, heard, isContested) = ((ballot, now), [], false)
+        (elected, responders, isContested) = ((ballot, now), [], false)
         return true
     }
 
     /// Records which controller responded. A new number means a restarted controller. A number that reappears after
     /// another one means that two controllers are running.
     mutating func noteResponse(_ number: UInt64, now: UInt64) {
-        heard.removeAll { now >= $0.at + Self.silenceMilliseconds }
-        if let known = heard.firstIndex(where: { $0.number == number }) {
-            if known < heard.count - 1 { isContested = true }
-            heard.remove(at: known)
+        responders.removeAll { now >= $0.at + Self.silenceMilliseconds }
+        if let known = responders.firstIndex(where: { $0.number == number }) {
+            if known < responders.count - 1 { isContested = true }
+            responders.remove(at: known)
         }
-        heard.append((number, now))
-        if heard.count == 1 { isContested = false }
-        if heard.count > Self.maximumNumbers { heard.removeFirst() }
+        responders.append((number, now))
+        if responders.count == 1 { isContested = false }
+        if responders.count > Self.maximumResponders { responders.removeFirst() }
     }
 
     /// Returns why this reply is ignored; `nil` if it is trusted.
@@ -62,7 +62,7 @@ struct ControllerTrust: Sendable {
 
 extension ControllerTrust.Objection {
     /// The problem and its remedy, for the status and the log.
-    func sentence(cluster: UInt64, epoch: UInt64) -> String {
+    func explanation(cluster: UInt64, epoch: UInt64) -> String {
         switch self {
         case .contested:
             "two controllers are responding: stop one of them. Until then, this node keeps its current cluster map"

@@ -114,7 +114,7 @@ struct HeartbeatExchange: Sendable {
             return .accepted
         case .refused:
             if reply.isDropped == true {
-                core.noteDrop(of: reply.node, by: reply.ballot?.node, wasServing: true)
+                core.recordDrop(of: reply.node, by: reply.ballot?.node, wasServing: true)
                 return .wait(reply.nextMilliseconds)
             }
             if reply.isCopy == true { copies.rejectAsCopy() }
@@ -164,11 +164,13 @@ struct HeartbeatExchange: Sendable {
     /// controller.
     private func trusts(_ reply: HeartbeatReply, _ core: NodeCore) -> Bool {
         let cluster = core.cluster
-        let isFree = reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
-        let (isTrusted, news) = session.evaluate(
-            reply, cluster: isFree ? 0 : cluster.identity.cluster, epoch: max(cluster.map?.epoch ?? 0, cluster.fence),
+        let acceptsAnyCluster =
+            reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
+        let (isTrusted, changedReason) = session.evaluate(
+            reply, cluster: acceptsAnyCluster ? 0 : cluster.identity.cluster,
+            epoch: max(cluster.map?.epoch ?? 0, cluster.fence),
             now: clock.monotonicMilliseconds())
-        if let news { logger.warning("ignoring the controller", metadata: ["reason": "\(news)"]) }
+        if let changedReason { logger.warning("ignoring the controller", metadata: ["reason": "\(changedReason)"]) }
         return isTrusted
     }
 

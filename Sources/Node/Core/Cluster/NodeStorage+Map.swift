@@ -24,10 +24,11 @@ extension NodeStorage {
         let set = old.map { 1 - $0.set } ?? 0
         var parts = 0
         for start in stride(from: 0, to: bytes.count, by: Self.partBytes) {
-            saveNode(Self.name(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
+            saveNodeMetadata(Self.name(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
             parts += 1
         }
-        saveNode(Self.headName, try Array(JSONEncoder.sorting.encode(Head(set: set, parts: parts, bytes: bytes.count))))
+        saveNodeMetadata(
+            Self.headName, try Array(JSONEncoder.sorting.encode(Head(set: set, parts: parts, bytes: bytes.count))))
         if let old { forgetParts(old) }
     }
 
@@ -37,7 +38,7 @@ extension NodeStorage {
         } catch {
             // Without a head the parts are never read; a later map overwrites them.
         }
-        saveNode(Self.headName, nil)
+        saveNodeMetadata(Self.headName, nil)
     }
 
     /// The most recently saved map; `nil` if there is none.
@@ -72,7 +73,7 @@ extension NodeStorage {
     }
 
     private func forgetParts(_ head: Head) {
-        for part in 0..<head.parts { saveNode(Self.name(head.set, part), nil) }
+        for part in 0..<head.parts { saveNodeMetadata(Self.name(head.set, part), nil) }
     }
 
     private static func unreadable(_ cause: String) -> StorageError {

@@ -30,7 +30,7 @@ extension NodeStorage {
         stored.history = try decoded(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
         stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)
         stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
-        saveNode(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+        saveNodeMetadata(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
         commit()
         return stored
     }
@@ -52,7 +52,7 @@ extension NodeStorage {
     /// - Throws: `.damaged`, and the backend's errors.
     func checkMetadata(partitions: Int) throws(StorageError) {
         let hasIdentity = try node(ClusterState.identityName) != nil
-        let changed = Set(changedPartitions)
+        let changed = Set(inconsistentPartitions)
         for index in 0..<partitions {
             let store = PartitionStore(partition: PartitionID(UInt16(index)), storage: self)
             let lacksState = store.hasLostState || store.state == .empty && changed.contains(store.partition)

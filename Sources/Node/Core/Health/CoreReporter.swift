@@ -33,7 +33,7 @@ struct CoreReporter {
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
-            aftermath: core.integrityChecker.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
+            followUp: core.integrityChecker.followUp, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
             isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report(),
             unstable: core.peers.breaks.unstable(now: core.context.now), following: Self.following(members, core.peers))
     }

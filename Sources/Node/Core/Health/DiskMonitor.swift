@@ -10,7 +10,7 @@ final class DiskMonitor {
     private let context: CoreContext
     private let storage: NodeStorage
     private let probe: DiskProbe?
-    private var journalWatch = JournalStallDetector()
+    private var stallDetector = JournalStallDetector()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
     /// When to log that a reserve is missing; `.max` once it has been logged.
@@ -23,8 +23,8 @@ final class DiskMonitor {
     }
 
     /// How long the journal or the probe has been waiting for a sync.
-    var syncMilliseconds: UInt64 { max(journalWatch.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
-    var isJournalStalled: Bool { journalWatch.stalledMilliseconds > 0 }
+    var syncMilliseconds: UInt64 { max(stallDetector.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
+    var isJournalStalled: Bool { stallDetector.stalledMilliseconds > 0 }
 
     func noteReserves(missingBytes: UInt64) {
         guard missingBytes > 0 else { return reserveDeadline = nil }
@@ -61,8 +61,8 @@ final class DiskMonitor {
                 metadata: ["error": "\(error)"])
         }
         probe?.tick(durable: storage.durable, now: context.now)
-        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalStallDetector() }
-        switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: context.now) {
+        guard storage.failure == nil, !storage.isJournalBlocked else { return stallDetector = JournalStallDetector() }
+        switch stallDetector.check(appended: storage.appended, durable: storage.durable, now: context.now) {
         case nil:
             break
         case .stalled:

@@ -20,7 +20,7 @@ final class DiskProbe: Sendable {
     static let intervalMilliseconds: UInt64 = 3_000
     /// The most milliseconds that one tick adds to `elapsed`. A longer gap between ticks means that the process was
     /// paused, which is not the disk's fault.
-    private static let longestGap: UInt64 = 500
+    private static let maximumGapMilliseconds: UInt64 = 500
 
     /// Runs the sync, which may block forever and so must not run on an event loop or Swift's cooperative pool.
     private let queue = DispatchQueue(label: "kv.disk-probe")
@@ -44,7 +44,8 @@ final class DiskProbe: Sendable {
     /// Starts a sync if one is due; at most one runs at a time. Call it several times a second.
     func tick(durable: UInt64, now: UInt64) {
         let isDue = state.locked { state in
-            state.elapsed = durable == state.durable ? state.elapsed + min(now - state.tickedAt, Self.longestGap) : 0
+            state.elapsed =
+                durable == state.durable ? state.elapsed + min(now - state.tickedAt, Self.maximumGapMilliseconds) : 0
             (state.durable, state.tickedAt) = (durable, now)
             guard !state.isSyncing, state.elapsed >= Self.intervalMilliseconds else { return false }
             (state.isSyncing, state.elapsed) = (true, 0)

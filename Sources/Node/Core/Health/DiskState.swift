@@ -12,7 +12,7 @@ final class DiskState {
     private static let largeWriteUnits = 8
     /// How many pause notes (`ReclaimNote.isPause`) may use the reserves until the disks have space again. They are
     /// limited because any client can send them.
-    static let maximumPauses = 256
+    static let maximumPauseNotes = 256
 
     let monitor: DiskMonitor
     private let context: CoreContext
@@ -26,7 +26,7 @@ final class DiskState {
     private var peersTakingRemovals: Set<NodeID> = []
     private var lastNotice: (sentAt: UInt64, takesRemovals: Bool)?
     private var allowance: WriteAllowance
-    private var pauses = 0
+    private var pauseNoteCount = 0
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, probe: DiskProbe?) {
         self.context = context
@@ -41,7 +41,7 @@ final class DiskState {
     /// Whether the disk currently rejects writes.
     var rejectsWrites: Bool { storage.diskCondition != .writable }
 
-    var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
+    var supportsReclaimNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
 
     // MARK: Peers
 
@@ -67,10 +67,10 @@ final class DiskState {
     func announce() -> Bool {
         guard rejectsWrites else {
             lastNotice = nil
-            if pauses > 0, !isAnyFull { pauses = 0 }
+            if pauseNoteCount > 0, !isAnyFull { pauseNoteCount = 0 }
             return storage.isStuck
         }
-        let takesRemovals = storage.spacePolicy(for: .max).takesRemovals(promisedBytes)
+        let takesRemovals = storage.spacePolicy(for: .max).takesRemovals(pendingTransactionBytes)
         if lastNotice.map({ context.now >= $0.sentAt + Self.noticeInterval || $0.takesRemovals != takesRemovals })
             ?? true
         {
@@ -84,38 +84,38 @@ final class DiskState {
     // MARK: Admission
 
     /// Whether this node, as the leader, may propose the write.
-    /// - Parameter mayStoreNotes: whether the write comes from an application; see `ReclaimNote`.
+    /// - Parameter mayStoreReclaimNotes: whether the write comes from an application; see `ReclaimNote`.
     func admit(
         _ operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
-        mayStoreNotes: @autoclosure () -> Bool = false
+        mayStoreReclaimNotes: @autoclosure () -> Bool = false
     ) -> SpacePolicy.Decision {
-        let hasNotes = operation.storesOnlyNotes && acceptsNotes && mayStoreNotes()
+        let isReclaimNoteWrite = operation.storesOnlyReclaimNotes && supportsReclaimNotes && mayStoreReclaimNotes()
         var write = SpacePolicy.Write(
-            operation.freesSpace ? .deletes : hasNotes ? .notes : operation.isRemoval ? .removals : .values,
+            operation.freesSpace ? .deletes : isReclaimNoteWrite ? .notes : operation.isRemoval ? .removals : .values,
             bytes: operation.storedBytes)
         write.isBlockedByPeers =
-            !fullPeers.isEmpty && !hasNotes && !fullPeersAccept(operation)
-            && lacksSpace(in: membership(), apartFrom: write.kind == .removals ? peersTakingRemovals : [])
+            !fullPeers.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
+            && lacksSpace(in: membership(), ignoring: write.kind == .removals ? peersTakingRemovals : [])
         var policy = policy(for: write.bytes)
         if write.kind == .removals, rejectsWrites {
             policy.space = storage.freeSpace
-            write.bytes += promisedBytes
+            write.bytes += pendingTransactionBytes
         }
-        let isRationed = policy.buffer != .below
-        if isRationed { write.fitsAllowance = allowance.fits(operation, in: partition) } else { allowance.renew() }
+        let isThrottled = policy.buffer != .below
+        if isThrottled { write.fitsAllowance = allowance.fits(operation, in: partition) } else { allowance.renew() }
         let decision = policy.decide(asLeader: write)
-        if isRationed, decision == .accept { allowance.charge(operation, in: partition) }
+        if isThrottled, decision == .accept { allowance.charge(operation, in: partition) }
         return decision == .full ? admitAsPause(operation) : decision
     }
 
-    /// Admits a write to a full disk if it is a pause note (`ReclaimNote.isPause`) within `maximumPauses`. Followers
-    /// store it like any other `ReclaimNote`.
+    /// Admits a write to a full disk if it is a pause note (`ReclaimNote.isPause`) within `maximumPauseNotes`.
+    /// Followers store it like any other `ReclaimNote`.
     private func admitAsPause(_ operation: Operation) -> SpacePolicy.Decision {
-        guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPause(key, value), acceptsNotes,
-            pauses < Self.maximumPauses
+        guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPause(key, value), supportsReclaimNotes,
+            pauseNoteCount < Self.maximumPauseNotes
         else { return .full }
         let decision = policy(for: value.count).decide(asLeader: SpacePolicy.Write(.notes, bytes: value.count))
-        if decision == .accept { pauses += 1 }
+        if decision == .accept { pauseNoteCount += 1 }
         return decision
     }
 
@@ -124,7 +124,7 @@ final class DiskState {
         guard let bytes = message.storedBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
         // No flush will free enough space, so the leader and the operator must be notified.
-        if decision == .full, !storage.takesDeletesOnly { storage.noteNoSpace(for: bytes) }
+        if decision == .full, !storage.acceptsDeletesOnly { storage.noteNoSpace(for: bytes) }
         return decision != .accept
     }
 
@@ -157,12 +157,14 @@ final class DiskState {
     /// Until that value is committed, it blocks transactions on its keys and scans of its partition, and therefore the
     /// deletes that would free space. The value needs space only in the journal, because a flush that finds the disk
     /// full applies later deletes first.
-    func makesException(for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?)
+    func storesDespiteFullDisk(
+        for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?
+    )
         -> Bool
     {
         // No commit waits for a repair.
         if case .copyAll = message { return false }
-        guard rejectsWrites, !storage.isJournalRejected, !monitor.isJournalStalled,
+        guard rejectsWrites, !storage.isJournalBlocked, !monitor.isJournalStalled,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
         forgetOldNotices()
@@ -170,16 +172,16 @@ final class DiskState {
         guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
         measureSpace()
         return storage.spacePolicy(for: .max)
-            .mayUseReserve(bytes: max(bytes, message.bytes) + promisedBytes(before: message, in: partition))
+            .mayUseReserve(bytes: max(bytes, message.bytes) + pendingTransactionBytes(before: message, in: partition))
     }
 
     /// The journal space needed for the writes of all transactions in progress.
-    private var promisedBytes: Int { storage.unapplied.bytes { _, _ in true } }
+    private var pendingTransactionBytes: Int { storage.unapplied.bytes { _, _ in true } }
 
     /// The journal space needed for the writes of transactions in progress that take precedence over the message. If
     /// there is not enough space for all transactions, some must still finish, so that deletes in their partitions can
     /// free space for the rest.
-    private func promisedBytes(before message: Message, in partition: PartitionID) -> Int {
+    private func pendingTransactionBytes(before message: Message, in partition: PartitionID) -> Int {
         guard case .accept(_, let record) = message, storage.unapplied.contains(record.version, in: partition) else {
             return storage.unapplied.bytes { other, _ in other != partition }
         }
@@ -203,7 +205,7 @@ final class DiskState {
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum.
     /// - Parameter accepting: full peers that would store the value anyway.
-    func lacksSpace(in membership: Membership, apartFrom accepting: Set<NodeID> = []) -> Bool {
+    func lacksSpace(in membership: Membership, ignoring accepting: Set<NodeID> = []) -> Bool {
         forgetOldNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }

@@ -17,7 +17,7 @@ struct FailureLog {
 
     /// The assumed delay before a client retries. A failure stays current until such a client would have seen its next
     /// failure.
-    private static let retryPause: UInt64 = 3_000
+    private static let retryDelay: UInt64 = 3_000
     private static let defaultTimeout: UInt64 = 5_000
     /// How long a series is still reported after its last failure. A client may send each request to a different node,
     /// so the controller also needs the series that have just ended.
@@ -27,9 +27,9 @@ struct FailureLog {
 
     mutating func record(_ source: Source, in partition: PartitionID, begunAt: UInt64, now: UInt64) {
         var entry: Series = series.removeValue(forKey: source) ?? Series(first: begunAt, last: now)
-        entry.first = begunAt > entry.last + FailedRequests.longestPause ? begunAt : min(entry.first, begunAt)
+        entry.first = begunAt > entry.last + FailedRequests.maximumGapMilliseconds ? begunAt : min(entry.first, begunAt)
         entry.last = now
-        entry.partitions[partition] = now + max(now - begunAt, Self.defaultTimeout) + Self.retryPause
+        entry.partitions[partition] = now + max(now - begunAt, Self.defaultTimeout) + Self.retryDelay
         series[source] = entry
     }
 

@@ -30,18 +30,18 @@ extension CoreReport {
                     "records_corrupt",
                     "\(records) awaiting repair from another replica; if this persists, check the disk"))
         }
-        return reasons + aftermathReasons
+        return reasons + followUpReasons
     }
 
-    private var aftermathReasons: [HealthReason] {
+    private var followUpReasons: [HealthReason] {
         func replicas(_ count: Int) -> String { count == 1 ? "1 replica" : "\(count) replicas" }
         var reasons: [HealthReason] = []
-        if case let count = aftermath.checking.count, count > 0 {
+        if case let count = followUp.checking.count, count > 0 {
             reasons.append(
                 HealthReason(
                     "replicas_checking", "checking \(replicas(count)) because others were corrupt: check the disk"))
         }
-        if case let count = aftermath.rebuilding.count, count > 0 {
+        if case let count = followUp.rebuilding.count, count > 0 {
             reasons.append(HealthReason("replicas_rebuilding", "rebuilding \(replicas(count)) after corruption"))
         }
         return reasons

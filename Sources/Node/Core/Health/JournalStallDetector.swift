@@ -10,21 +10,21 @@ struct JournalStallDetector {
     static let timeout: UInt64 = 1_000
     /// The longest expected gap between two calls, in milliseconds. A longer gap means that the process itself was
     /// delayed, for example paused, which is not evidence of a disk problem.
-    private static let longestGap: UInt64 = 500
+    private static let maximumGapMilliseconds: UInt64 = 500
 
     private var durable: UInt64 = 0
     /// When the journal last made progress, or had nothing to sync.
     private var since: UInt64 = 0
-    private var lookedAt: UInt64 = 0
+    private var checkedAt: UInt64 = 0
     private var isStalled = false
 
     /// How long the current stall has lasted; 0 when there is none.
-    var stalledMilliseconds: UInt64 { isStalled ? lookedAt - since : 0 }
+    var stalledMilliseconds: UInt64 { isStalled ? checkedAt - since : 0 }
 
     /// Returns whether a stall has just begun or ended. Call it several times a second, with the journal's positions
     /// and the monotonic time in milliseconds.
-    mutating func look(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
-        defer { lookedAt = now }
+    mutating func check(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
+        defer { checkedAt = now }
         guard durable == self.durable, durable != appended else {
             defer {
                 self.durable = durable
@@ -33,7 +33,7 @@ struct JournalStallDetector {
             }
             return isStalled ? .over(milliseconds: now - since) : nil
         }
-        if !isStalled, now > lookedAt + Self.longestGap { since = now }
+        if !isStalled, now > checkedAt + Self.maximumGapMilliseconds { since = now }
         guard !isStalled, now >= since + Self.timeout else { return nil }
         isStalled = true
         return .stalled

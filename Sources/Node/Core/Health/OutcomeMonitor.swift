@@ -12,12 +12,12 @@ final class OutcomeMonitor {
 
     /// The shortest timeout whose expiry counts as a failure: 2 s, less an allowance for forwarding. Shorter timeouts
     /// can expire in a healthy cluster.
-    private static let shortestTimeout: UInt64 = 1_900
-    /// Like `shortestTimeout`, for a Redis listener, whose default timeout is 1.5 s. A command may have to wait for two
+    private static let minimumTimeout: UInt64 = 1_900
+    /// Like `minimumTimeout`, for a Redis listener, whose default timeout is 1.5 s. A command may have to wait for two
     /// commits.
-    private static let shortestCommandTimeout: UInt64 = 1_400
+    private static let minimumCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is attributed to contention between its clients.
-    private static let promptCommit: UInt64 = 1_000
+    private static let fastCommitMilliseconds: UInt64 = 1_000
     /// While commits are slower than this, a full queue is not attributed to load.
     private static let stalledCommit: UInt64 = 5_000
 
@@ -66,7 +66,7 @@ final class OutcomeMonitor {
 
     /// Records a command that a Redis listener has stopped waiting for.
     func note(timedOut partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
-        guard duration >= Self.shortestCommandTimeout else { return }
+        guard duration >= Self.minimumCommandTimeout else { return }
         let blame: Blame = leader.map { (.application, [$0]) } ?? missingLeader(of: partition)
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
     }
@@ -74,7 +74,7 @@ final class OutcomeMonitor {
     /// Records a failure if the partition's commits are slow. Call it regularly for a partition with an application,
     /// because the application's operations outlast its clients' commands and seldom fail.
     func checkCommits(in partition: PartitionID) {
-        guard commitDelay(in: partition) >= Self.shortestCommandTimeout / 2 else { return }
+        guard commitDelay(in: partition) >= Self.minimumCommandTimeout / 2 else { return }
         record(
             (.slowCommit, replicas[partition]?.machine.awaited ?? []), isWrite: true, in: partition,
             begunAt: context.now)
@@ -90,7 +90,7 @@ final class OutcomeMonitor {
 
     private func hasShortTimeout(_ pending: PendingOperation) -> Bool {
         let transfer = UInt64(pending.operation.storedBytes / Operation.slowestBytesPerMillisecond)
-        return pending.deadline < pending.begunAt + max(Self.shortestTimeout, transfer)
+        return pending.deadline < pending.begunAt + max(Self.minimumTimeout, transfer)
     }
 
     private func blame(for pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) -> Blame? {
@@ -130,7 +130,7 @@ final class OutcomeMonitor {
         let own: Int = pending.operation.isWrite ? 1 : 0
         return pending.operation.keys.contains { writers[$0, default: 0] > own }
             && replicas[pending.partition]?.machine.isSynced == true
-            && commitDelay(in: pending.partition) < Self.promptCommit
+            && commitDelay(in: pending.partition) < Self.fastCommitMilliseconds
     }
 
     private func commitDelay(in partition: PartitionID) -> UInt64 {

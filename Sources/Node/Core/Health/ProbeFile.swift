@@ -8,7 +8,7 @@ final class ProbeFile: Sendable {
     private static let block = [UInt8](repeating: 0xA5, count: 4_096)
     /// `O_TMPFILE`, which Swift does not import. An unnamed file does not interfere with other tools, and a crash does
     /// not leave it behind.
-    private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
+    private static let tmpfileFlag: Int32 = 0o20000000 | O_DIRECTORY
 
     private let directory: String
     private let descriptor = Mutex<Int32>(-1)
@@ -20,7 +20,7 @@ final class ProbeFile: Sendable {
     /// Blocks until the disk has responded, and returns 0 or an `errno` value.
     func sync() -> Int32 {
         descriptor.locked { file in
-            if file < 0 { file = open(directory, Self.unnamed | O_WRONLY | O_CLOEXEC, 0o600) }
+            if file < 0 { file = open(directory, Self.tmpfileFlag | O_WRONLY | O_CLOEXEC, 0o600) }
             guard file >= 0, pwrite(file, Self.block, Self.block.count, 0) > 0 else { return syncDirectory() }
             return fdatasync(file) == 0 ? 0 : errno
         }

@@ -18,7 +18,7 @@ extension Operation {
     var isRemoval: Bool { if case .transaction(let transaction) = self { transaction.isRemoval } else { false } }
 
     /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s.
-    var storesOnlyNotes: Bool {
+    var storesOnlyReclaimNotes: Bool {
         guard case .transaction(let transaction) = self, transaction.otherwise.isEmpty else { return false }
         return transaction.then.allSatisfy { operation in
             guard case .put(let key, let value, _, _) = operation else { return operation.freesSpace }

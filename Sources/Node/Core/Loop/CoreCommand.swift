@@ -8,7 +8,7 @@ enum CoreCommand: Sendable {
     /// A client's operation; `completion` is called once, on the core's thread, and must not block.
     case operation(PartitionID, Operation, deadline: UInt64, completion: @Sendable (OperationResult) -> Void)
     /// A request to another node, or to this one. `completion` receives `nil` if no reply arrives in time.
-    case ask(NodeID, PeerRequest, deadline: UInt64, completion: @Sendable (PeerReply?) -> Void)
+    case sendRequest(NodeID, PeerRequest, deadline: UInt64, completion: @Sendable (PeerReply?) -> Void)
     case read(PartitionID, Key, completion: @Sendable (Result<Record?, StorageError>) -> Void)
     case listLocally(ListRequest, completion: @Sendable (ListReply) -> Void)
     case peer(PeerEvent)
@@ -18,7 +18,7 @@ enum CoreCommand: Sendable {
     /// The node is shutting down: cancels all current and future waits for durability.
     case stopWaiting
     /// The given node did not respond, or does not lead these partitions although it was sent requests for them.
-    case distrust(NodeID, [PartitionID])
+    case invalidateLeader(NodeID, [PartitionID])
     case report(completion: @Sendable (CoreReport) -> Void)
     /// Runs a closure on the core, for a rare request that needs no command of its own. The closure receives `nil` if
     /// the core has stopped.
@@ -63,7 +63,7 @@ struct CoreReport: Sendable {
     var system: Heartbeat.Leading?
     var latency = StorageLatency()
     var backupScans = 0
-    var aftermath = CorruptionAftermath()
+    var followUp = QuarantineFollowUp()
     var leftBehind: LeftBehind?
     var servedBoot: UInt64?
     /// See `Heartbeat.isServing`.

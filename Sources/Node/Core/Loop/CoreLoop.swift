@@ -29,7 +29,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private var isPaused: Bool = false
 
     /// Carries the closure `make` to the loop. `@unchecked Sendable`: only the loop accesses the closure afterwards.
-    private final class Handover: @unchecked Sendable {
+    private final class CoreFactory: @unchecked Sendable {
         let make: () -> NodeCore
 
         init(_ make: @escaping () -> NodeCore) { self.make = make }
@@ -43,9 +43,9 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// Calls `make` on the loop, which from then on owns everything that `make` captures. Commands that were queued
     /// earlier wait until the core exists.
     func start(_ make: @escaping () -> NodeCore) {
-        let handover = Handover(make)
+        let factory = CoreFactory(make)
         loop.execute { [self] in
-            core = handover.make()
+            core = factory.make()
             turn()
         }
     }
@@ -54,9 +54,9 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     /// - Returns: `false` when the core has stopped, or is so far behind that a peer's messages were dropped.
     @discardableResult
     func put(_ command: CoreCommand) -> Bool {
-        let (isTaken, wakes) = mailbox.put(command)
-        if wakes { loop.execute { [self] in turn() } }
-        return isTaken
+        let (isAccepted, needsWakeUp) = mailbox.put(command)
+        if needsWakeUp { loop.execute { [self] in turn() } }
+        return isAccepted
     }
 
     private func turn() {
@@ -121,9 +121,9 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    func ask(_ node: NodeID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
+    func sendRequest(_ node: NodeID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
         await withCheckedContinuation { continuation in
-            let taken = put(.ask(node, request, deadline: deadline) { continuation.resume(returning: $0) })
+            let taken = put(.sendRequest(node, request, deadline: deadline) { continuation.resume(returning: $0) })
             if !taken { continuation.resume(returning: nil) }
         }
     }

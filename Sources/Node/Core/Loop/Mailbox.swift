@@ -10,7 +10,7 @@ final class Mailbox: Sendable {
         /// An empty array, kept to reuse its capacity.
         var spare: [CoreCommand] = []
         /// Whether a caller was instructed to wake the core, and the core has not yet taken the commands.
-        var isAwake = false
+        var isWakeUpPending = false
         var isClosed = false
     }
 
@@ -21,22 +21,22 @@ final class Mailbox: Sendable {
     private let state = Mutex(State())
 
     /// Adds a command.
-    /// - Returns: `isTaken` is `false` if the core has stopped, or is so far behind that a peer's messages were
-    ///   dropped. If `wakes` is `true`, the caller must arrange for `take` to be called.
-    func put(_ command: CoreCommand) -> (isTaken: Bool, wakes: Bool) {
+    /// - Returns: `isAccepted` is `false` if the core has stopped, or is so far behind that a peer's messages were
+    ///   dropped. If `needsWakeUp` is `true`, the caller must arrange for `take` to be called.
+    func put(_ command: CoreCommand) -> (isAccepted: Bool, needsWakeUp: Bool) {
         state.locked { state in
             guard !state.isClosed else { return (false, false) }
             if case .peer(.received(_, _)) = command, state.commands.count >= Mailbox.limit { return (false, false) }
             state.commands.append(command)
-            defer { state.isAwake = true }
-            return (true, !state.isAwake)
+            defer { state.isWakeUpPending = true }
+            return (true, !state.isWakeUpPending)
         }
     }
 
     /// Passes all queued commands, possibly none, to `body`. The array is reused afterwards.
     func take(_ body: ([CoreCommand]) -> Void) {
         var commands: [CoreCommand] = state.locked { state in
-            state.isAwake = false
+            state.isWakeUpPending = false
             return exchange(&state.commands, with: exchange(&state.spare, with: []))
         }
         body(commands)

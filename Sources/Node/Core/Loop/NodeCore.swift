@@ -105,9 +105,9 @@ final class NodeCore {
             resumePrefetched()
         }
         reads.endTurn()
-        replicas.giveUpOnUnconnectedPeers()
+        replicas.timeOutUnconnectedPeers()
         operations.retryWaiting()
-        integrityChecker.advance(isCalm: operations.isCalm)
+        integrityChecker.advance(hasNoClientLoad: operations.hasNoClientLoad)
         shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
@@ -127,7 +127,7 @@ final class NodeCore {
         for _ in 0..<4 {
             applications.advance()
             replicas.endTurn()
-            guard applications.hasNews else { return }
+            guard applications.hasNewOutcomes else { return }
         }
     }
 
@@ -135,8 +135,8 @@ final class NodeCore {
     /// but an idle node wakes up only to tick its state machines.
     var millisecondsUntilNextTurn: UInt64 {
         if requests.isGatheringChanges { return 1 }
-        guard operations.isCalm, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
-            !applications.hasNews,
+        guard operations.hasNoClientLoad, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
+            !applications.hasNewOutcomes,
             context.storage.overlayBytes == 0
         else { return Self.busyTurnMilliseconds }
         return Self.machineTickMilliseconds - min(context.now - lastMachineTick, Self.machineTickMilliseconds)
@@ -148,7 +148,7 @@ final class NodeCore {
         rollback.tick()
         guard cluster.refusal == nil, rollback.allowsElections else { return }
         operations.deleteExpired()
-        repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
+        repairs.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)
         integrityChecker.plan()
         if rollback.allowsSystemVotes { system.tick() }
     }
@@ -165,7 +165,7 @@ final class NodeCore {
         operations.note(leader: replica.machine.leader, of: replica.partition)
         requests.noteChanges(in: replica.partition)
         // In the journal, this entry precedes the writes that the leader acknowledges from now on.
-        if replica.machine.leader != nil { cluster.noteService() }
+        if replica.machine.leader != nil { cluster.recordServing() }
         context.logger.debug(
             "partition status changed",
             metadata: [
@@ -191,9 +191,9 @@ final class NodeCore {
         }
     }
 
-    /// Handles a report that a recovery has dropped `node`: see `SystemPartition.noteDrop`.
-    func noteDrop(of node: NodeID, by witness: NodeID?, wasServing: Bool = false) {
-        guard node == cluster.me, cluster.noteDrop(by: witness, wasServing: wasServing || isServing) else {
+    /// Handles a report that a recovery has dropped `node`: see `SystemPartition.recordDrop`.
+    func recordDrop(of node: NodeID, by witness: NodeID?, wasServing: Bool = false) {
+        guard node == cluster.me, cluster.recordDrop(by: witness, wasServing: wasServing || isServing) else {
             return
         }
         replicas.stepAll(.resign)
@@ -215,15 +215,16 @@ final class NodeCore {
         switch command {
         case .operation(let partition, let operation, let deadline, let completion):
             operations.begin(partition, operation, deadline: deadline, from: .client(completion))
-        case .ask(let node, let request, let deadline, let completion):
-            requests.ask(node, request, deadline: deadline, completion: completion)
+        case .sendRequest(let node, let request, let deadline, let completion):
+            requests.sendRequest(node, request, deadline: deadline, completion: completion)
         case .read(let partition, let key, let completion): reads.read(partition, key, completion: completion)
         case .listLocally(let request, let completion): reads.listLocally(request, completion: completion)
         case .peer(let event): handle(event)
         case .storage(let event): handle(event)
         case .whenDurable(let completion): replicas.whenDurable(completion)
         case .stopWaiting: replicas.cancelDurabilityWaits()
-        case .distrust(let node, let partitions): for partition in partitions { operations.distrust(node, partition) }
+        case .invalidateLeader(let node, let partitions):
+            for partition in partitions { operations.invalidateLeader(node, partition) }
         case .report(let completion): completion(report())
         case .perform(let body): body(self)
         case .leave(let completion): shutdown.leave(completion)
@@ -236,7 +237,7 @@ final class NodeCore {
     private func reject(_ command: CoreCommand) {
         switch command {
         case .operation(_, _, _, let completion): completion(OperationResult(outcome: .refused(.failed), leader: nil))
-        case .ask(_, _, _, let completion): completion(nil)
+        case .sendRequest(_, _, _, let completion): completion(nil)
         case .read(_, _, let completion): completion(.failure(CoreLoop.stopped))
         case .listLocally(_, let completion): completion(.nothing(of: context.settings.partitions))
         case .whenDurable(let completion): completion(false)
@@ -244,7 +245,7 @@ final class NodeCore {
         case .perform(let body): body(nil)
         case .stop(let completion): completion(nil)
         case .leave(let completion), .finish(let completion): completion()
-        case .peer, .storage, .distrust, .stopWaiting: break
+        case .peer, .storage, .invalidateLeader, .stopWaiting: break
         }
     }
 
@@ -258,16 +259,16 @@ final class NodeCore {
             }
             rollback.connect(node)
             replicas.stepAll(.peerBack(node))
-            shutdown.publishLeavers()
+            shutdown.publishStoppingNodes()
             if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
         case .disconnected(let node):
-            let wasLeaving = peers.leavers.contains(node)
+            let wasLeaving = peers.stoppingNodes.contains(node)
             peers.disconnect(node, isStopping: shutdown.hasBegun, now: context.now)
             inbox.discard(from: node)
-            replicas.lose(node)
-            operations.lose(node)
-            requests.lose(node, wasLeaving: wasLeaving)
-            shutdown.publishLeavers()
+            replicas.peerDisconnected(node)
+            operations.peerDisconnected(node)
+            requests.peerDisconnected(node, wasLeaving: wasLeaving)
+            shutdown.publishStoppingNodes()
         case .received(let node, let messages):
             for message in messages { receive(message, from: node) }
         case .rejected:
@@ -293,7 +294,7 @@ final class NodeCore {
             guard notice != .full else { return disk.noteFull(node) }
             guard notice != .takesRemovals else { return disk.noteTakesRemovals(node) }
             peers.noteLeaving(node, hasFinished: notice == .finished)
-            shutdown.publishLeavers()
+            shutdown.publishStoppingNodes()
         case .reply(let id, let reply):
             requests.receive(reply, id: id, from: node)
         }
@@ -331,15 +332,15 @@ final class NodeCore {
 
     /// Adopts the identity that the controller assigned. Records and promises under a different identity are wiped,
     /// because no quorum depends on them now.
-    func adopt(_ given: NodeIdentity) {
-        guard given != cluster.identity else { return }
-        let isAnother = given.node != cluster.me || given.cluster != cluster.identity.cluster
-        if isAnother { replicas.stepAll(.resign) }
+    func adopt(_ assigned: NodeIdentity) {
+        guard assigned != cluster.identity else { return }
+        let isDifferentIdentity = assigned.node != cluster.me || assigned.cluster != cluster.identity.cluster
+        if isDifferentIdentity { replicas.stepAll(.resign) }
         // The identity is saved before anything is wiped: after a crash in between, a node that has forgotten its
         // promises must not have the old ID. With a new ID the node is not a replica of the old partitions, and it
         // wipes each partition when it joins that partition.
-        cluster.adopt(given)
-        if isAnother {
+        cluster.adopt(assigned)
+        if isDifferentIdentity {
             replicas.wipe()
             system.wipe()
             inbox.discard(from: nil)

@@ -11,7 +11,7 @@ final class Shutdown {
     private static let idleAfter: UInt64 = 1_000
     /// How long operations may keep looking for a leader after the transfer, and how long the final operations may
     /// take.
-    private static let lastTimeout: UInt64 = 1_000
+    private static let drainTimeout: UInt64 = 1_000
     private static let checkInterval: UInt64 = 20
 
     private let context: CoreContext
@@ -23,8 +23,8 @@ final class Shutdown {
     private var leftAt: UInt64?
     private var finishingAt: UInt64?
     private var checkedAt: UInt64 = 0
-    private var whenLeft: [@Sendable () -> Void] = []
-    private var whenFinished: [@Sendable () -> Void] = []
+    private var leaveCompletions: [@Sendable () -> Void] = []
+    private var finishCompletions: [@Sendable () -> Void] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, operations: OperationRunner) {
         self.context = context
@@ -37,24 +37,26 @@ final class Shutdown {
     var hasBegun: Bool { begunAt != nil }
 
     /// Passes the list of nodes that are known to be stopping to the state machines.
-    func publishLeavers() { replicas.note(leavers: peers.leavers.union(hasBegun ? [cluster.me] : []).sorted()) }
+    func publishStoppingNodes() {
+        replicas.note(stoppingNodes: peers.stoppingNodes.union(hasBegun ? [cluster.me] : []).sorted())
+    }
 
     /// Transfers leadership, and calls `completion` when that is done or has timed out.
     func leave(_ completion: @escaping @Sendable () -> Void) {
         guard leftAt == nil else { return completion() }
-        whenLeft.append(completion)
+        leaveCompletions.append(completion)
         guard !hasBegun else { return }
         begunAt = context.now
         context.logger.notice("shutting down: transferring leadership")
         peers.broadcast(.leaving)
-        publishLeavers()
+        publishStoppingNodes()
     }
 
     /// Rejects new operations, and calls `completion` when the operations in progress have finished or timed out.
     func finish(_ completion: @escaping @Sendable () -> Void) {
         begunAt = begunAt ?? context.now
         finishingAt = finishingAt ?? context.now
-        whenFinished.append(completion)
+        finishCompletions.append(completion)
         operations.close(with: .notLeader(leader: nil))
     }
 
@@ -63,16 +65,19 @@ final class Shutdown {
     func advance(awaitsController: @autoclosure () -> Bool) {
         guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
         checkedAt = now
-        let isLate = now >= begunAt + Self.transferTimeout
-        if !whenLeft.isEmpty, isLate || isDispensable && !awaitsController() {
-            if isLate { context.logger.warning("leadership transfer timed out: requests may fail during the shutdown") }
+        let hasTimedOut = now >= begunAt + Self.transferTimeout
+        if !leaveCompletions.isEmpty, hasTimedOut || mayStopNow && !awaitsController() {
+            if hasTimedOut {
+                context.logger.warning("leadership transfer timed out: requests may fail during the shutdown")
+            }
             leftAt = leftAt ?? now
-            for completion in whenLeft { completion() }
-            whenLeft = []
+            for completion in leaveCompletions { completion() }
+            leaveCompletions = []
         }
         // The HTTP server waits for these operations before it closes, and clients can use other nodes.
-        if let leftAt, now >= leftAt + Self.lastTimeout { operations.expireWaiting() }
-        if !whenFinished.isEmpty, let finishingAt, operations.count == 0 || now >= finishingAt + Self.lastTimeout {
+        if let leftAt, now >= leftAt + Self.drainTimeout { operations.expireWaiting() }
+        if !finishCompletions.isEmpty, let finishingAt, operations.count == 0 || now >= finishingAt + Self.drainTimeout
+        {
             replicas.stepAll(.resign)
             peers.broadcast(.finished)
             end()
@@ -81,20 +86,22 @@ final class Shutdown {
 
     /// Calls all remaining completions.
     func end() {
-        for completion in whenLeft + whenFinished { completion() }
-        (whenLeft, whenFinished) = ([], [])
+        for completion in leaveCompletions + finishCompletions { completion() }
+        (leaveCompletions, finishCompletions) = ([], [])
     }
 
     /// Whether other nodes have taken over every partition of this node, or waiting for a takeover would gain nothing.
-    private var isDispensable: Bool {
+    private var mayStopNow: Bool {
         guard context.storage.failure == nil, cluster.refusal == nil, let map = cluster.map else { return true }
         return replicas.all.allSatisfy { replica in
             guard replica.machine.isMember else { return true }
             let membership = replica.machine.state.membership
-            let others = membership.everyone.filter { peers.connected.contains($0) && !peers.leavers.contains($0) }
+            let others = membership.everyone.filter {
+                peers.connected.contains($0) && !peers.stoppingNodes.contains($0)
+            }
             guard membership.canWork(with: others, policy: map.unsizedPolicy) else {
-                return context.now >= operations.servedAt + Self.idleAfter
-                    || !membership.everyone.contains { $0 != cluster.me && peers.mayReturn($0, now: context.now) }
+                return context.now >= operations.lastClientTrafficAt + Self.idleAfter
+                    || !membership.everyone.contains { $0 != cluster.me && peers.mayBeRestarting($0, now: context.now) }
             }
             return replica.machine.leader.map { $0 != cluster.me } ?? false
         }

@@ -5,7 +5,7 @@ import KVReplication
 /// these writes.
 struct SyncDelay {
     /// The longest delay, in milliseconds. The first turn after this time starts the sync.
-    private static let longest: UInt64 = 4
+    private static let maximumMilliseconds: UInt64 = 4
 
     /// The journal position of the last commit.
     private var committed: UInt64 = 0
@@ -17,7 +17,7 @@ struct SyncDelay {
         guard output.mayWait, before == delay?.position ?? committed,
             output.afterPersist.allSatisfy({ if case .applied = $0.message { true } else { false } })
         else { return delay = nil }
-        delay = (position, delay?.until ?? now + Self.longest)
+        delay = (position, delay?.until ?? now + Self.maximumMilliseconds)
     }
 
     /// Whether the caller has to commit now.

@@ -5,16 +5,17 @@ import KVProtocols
 struct LinkBreaks {
     private static let limit: Int = 3
     /// A link's count of breaks is reset after this long without a break.
-    private static let calm: UInt64 = 6_000
+    private static let resetMilliseconds: UInt64 = 6_000
 
     private var breaks: [NodeID: (count: Int, at: UInt64)] = [:]
 
     mutating func note(_ peer: NodeID, now: UInt64) {
-        breaks = breaks.filter { now < $0.value.at + Self.calm }
+        breaks = breaks.filter { now < $0.value.at + Self.resetMilliseconds }
         breaks[peer] = ((breaks[peer]?.count ?? 0) + 1, now)
     }
 
     func unstable(now: UInt64) -> [NodeID] {
-        breaks.compactMap { $0.value.count >= Self.limit && now < $0.value.at + Self.calm ? $0.key : nil }.sorted()
+        breaks.compactMap { $0.value.count >= Self.limit && now < $0.value.at + Self.resetMilliseconds ? $0.key : nil }
+            .sorted()
     }
 }

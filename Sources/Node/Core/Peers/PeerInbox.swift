@@ -107,7 +107,7 @@ final class PeerInbox {
         }
         guard
             !disk.isTooFull(for: message)
-                || disk.makesException(
+                || disk.storesDespiteFullDisk(
                     for: message, in: partition, membership: replicas[partition]?.machine.state.membership)
         else { return dropped += 1 }
         replicas.step(partition, .message(from: node, header, message))

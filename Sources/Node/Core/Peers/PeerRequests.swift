@@ -32,7 +32,7 @@ final class PeerRequests {
     // MARK: Sending requests
 
     /// Sends a request to a peer or to this node. `completion` receives `nil` if there is no response in time.
-    func ask(
+    func sendRequest(
         _ node: NodeID, _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         guard node != operations.me else { return respond(request, deadline: deadline, completion: completion) }
@@ -47,7 +47,7 @@ final class PeerRequests {
     /// Saves a watch checkpoint here and on the next two nodes, because the watch may resume elsewhere.
     func share(_ cursor: [UInt8], as checkpoint: UInt64) {
         checkpoints.save(cursor, as: checkpoint)
-        let (me, others) = (operations.me, peers.connected.subtracting(peers.leavers).sorted())
+        let (me, others) = (operations.me, peers.connected.subtracting(peers.stoppingNodes).sorted())
         for peer in (others.filter { $0 > me } + others.filter { $0 < me }).prefix(2) {
             peers.post(.request(id: peers.newID(), .saveCursor(checkpoint: checkpoint, cursor)), to: peer)
         }
@@ -65,9 +65,9 @@ final class PeerRequests {
         calls.expireOverdue()
     }
 
-    func lose(_ peer: NodeID, wasLeaving: Bool) {
-        pendingRequests.lose(peer)
-        calls.lose(peer, wasLeaving: wasLeaving)
+    func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
+        pendingRequests.peerDisconnected(peer)
+        calls.peerDisconnected(peer, wasLeaving: wasLeaving)
     }
 
     func end() {
@@ -108,7 +108,7 @@ final class PeerRequests {
     var isGatheringChanges: Bool { watches.isGathering }
 
     func respondToWatchPolls() {
-        watches.tell(now: context.now) { [replicas, context] partition, version, prefix, limit in
+        watches.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
             // Watches poll, so they need not wait for the reads that they start.
             defer { _ = context.prefetcher.takeMisses() }
             return replicas[partition]?.changes(after: version, prefix: prefix, limit: limit, now: context.now)
@@ -145,7 +145,7 @@ final class PeerRequests {
             guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
             watches.add(
                 PendingWatchPoll(
-                    partitions: partitions, prefix: prefix, values: values, askedAt: context.now,
+                    partitions: partitions, prefix: prefix, values: values, receivedAt: context.now,
                     deadline: min(deadline, context.now + UInt64(wait)), completion: completion))
         case .replica(let partition, let key):
             readReplica(partition, key, completion: completion)

@@ -9,7 +9,7 @@ final class Peers {
     }
 
     /// A peer that disconnected less than this many milliseconds ago may be restarting.
-    private static let returnTime: UInt64 = 5_000
+    private static let restartGraceMilliseconds: UInt64 = 5_000
     private static let keptCapacity: Int = 512
 
     let links: any PeerLinks
@@ -17,10 +17,10 @@ final class Peers {
     /// The nodes that have stopped sending heartbeats to the controller: see `HeartbeatReply.silent`.
     var silent: [NodeID] = []
     /// Peers that are shutting down.
-    private(set) var leavers: Set<NodeID> = []
+    private(set) var stoppingNodes: Set<NodeID> = []
     /// The peers that are shutting down and no longer accept operations.
     private var finished: Set<NodeID> = []
-    private var lostAt: [NodeID: UInt64] = [:]
+    private var disconnectedAt: [NodeID: UInt64] = [:]
     private(set) var breaks = LinkBreaks()
     private var backoff = LeadershipBackoff()
     /// The queued messages, with one entry for each peer that has been sent a message since it last disconnected. There
@@ -44,9 +44,9 @@ final class Peers {
     /// Records that the peer has connected. Returns how many milliseconds leadership transfers to the peer are delayed.
     func connect(_ node: NodeID, now: UInt64) -> UInt64 {
         connected.insert(node)
-        leavers.remove(node)
+        stoppingNodes.remove(node)
         finished.remove(node)
-        lostAt[node] = nil
+        disconnectedAt[node] = nil
         return backoff.connected(node, now: now)
     }
 
@@ -57,25 +57,25 @@ final class Peers {
         connected.remove(node)
         breaks.note(node, now: now)
         outbox.removeAll { $0.node == node && $0.messages.isEmpty }
-        backoff.disconnected(node, isClean: leavers.contains(node), now: now)
+        backoff.disconnected(node, isClean: stoppingNodes.contains(node), now: now)
         // A node that loses all its peers is probably the faulty one.
         if connected.isEmpty { backoff.reset() }
         finished.remove(node)
-        if !isStopping { leavers.remove(node) }
-        lostAt = lostAt.filter { now < $0.value + Self.returnTime }
-        lostAt[node] = now
+        if !isStopping { stoppingNodes.remove(node) }
+        disconnectedAt = disconnectedAt.filter { now < $0.value + Self.restartGraceMilliseconds }
+        disconnectedAt[node] = now
     }
 
     func noteLeaving(_ node: NodeID, hasFinished: Bool) {
-        leavers.insert(node)
+        stoppingNodes.insert(node)
         if hasFinished { finished.insert(node) }
     }
 
     /// Whether the node accepts operations.
-    func serves(_ node: NodeID) -> Bool { !finished.contains(node) }
+    func acceptsOperations(_ node: NodeID) -> Bool { !finished.contains(node) }
 
-    func mayReturn(_ node: NodeID, now: UInt64) -> Bool {
-        !leavers.contains(node) && lostAt[node].map { now < $0 + Self.returnTime } == true
+    func mayBeRestarting(_ node: NodeID, now: UInt64) -> Bool {
+        !stoppingNodes.contains(node) && disconnectedAt[node].map { now < $0 + Self.restartGraceMilliseconds } == true
     }
 
     func allowsTransfer(to node: NodeID, now: UInt64) -> Bool { backoff.allowsTransfer(to: node, now: now) }
@@ -105,6 +105,6 @@ final class Peers {
     /// The violated invariants at the end of a turn.
     func checkInvariants() -> [String] {
         (outbox.allSatisfy(\.messages.isEmpty) ? [] : ["messages are left in the outbox"])
-            + (finished.isSubset(of: leavers) ? [] : ["a peer has finished without leaving"])
+            + (finished.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])
     }
 }

@@ -9,33 +9,35 @@ struct PendingPeerRequests {
         let completion: @Sendable (PeerReply?) -> Void
     }
 
-    private var open: [UInt64: PendingRequest] = [:]
+    private var pending: [UInt64: PendingRequest] = [:]
 
-    var count: Int { open.count }
+    var count: Int { pending.count }
 
     /// Registers a request that was sent to `node`.
     /// - Parameter completion: called once, with `nil` if there is no reply.
     mutating func add(
         _ id: UInt64, to node: NodeID, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        open[id] = PendingRequest(node: node, deadline: deadline, completion: completion)
+        pending[id] = PendingRequest(node: node, deadline: deadline, completion: completion)
     }
 
     /// Completes the request with this ID. Returns `false` if no such request is pending.
     mutating func take(_ reply: PeerReply, to id: UInt64) -> Bool {
-        guard !open.isEmpty, let question = open.removeValue(forKey: id) else { return false }
-        question.completion(reply)
+        guard !pending.isEmpty, let peerRequest = pending.removeValue(forKey: id) else { return false }
+        peerRequest.completion(reply)
         return true
     }
 
-    mutating func expire(now: UInt64) { giveUp { now >= $0.deadline } }
+    mutating func expire(now: UInt64) { abandon { now >= $0.deadline } }
 
     /// Abandons the requests to a peer whose link broke.
-    mutating func lose(_ node: NodeID) { giveUp { $0.node == node } }
+    mutating func peerDisconnected(_ node: NodeID) { abandon { $0.node == node } }
 
-    mutating func end() { giveUp { _ in true } }
+    mutating func end() { abandon { _ in true } }
 
-    private mutating func giveUp(_ isLost: (PendingRequest) -> Bool) {
-        for id in open.filter({ isLost($0.value) }).keys.sorted() { open.removeValue(forKey: id)?.completion(nil) }
+    private mutating func abandon(_ isLost: (PendingRequest) -> Bool) {
+        for id in pending.filter({ isLost($0.value) }).keys.sorted() {
+            pending.removeValue(forKey: id)?.completion(nil)
+        }
     }
 }

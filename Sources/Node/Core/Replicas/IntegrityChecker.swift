@@ -14,7 +14,7 @@ final class IntegrityChecker {
     private(set) var quarantines: UInt64 = 0
     private(set) var corruptRecords: UInt64 = 0
     private(set) var lastScrub: ScrubPass?
-    private(set) var aftermath = CorruptionAftermath()
+    private(set) var followUp = QuarantineFollowUp()
 
     init(context: CoreContext, replicas: Replicas) {
         self.context = context
@@ -95,13 +95,13 @@ final class IntegrityChecker {
     }
 
     func plan() {
-        if !aftermath.isIdle { followQuarantines() }
+        if !followUp.isIdle { followQuarantines() }
         scheduler.plan(replicas.all.lazy.map { ($0.partition, $0.machine.integrityWork) })
     }
 
-    func advance(isCalm: Bool) {
+    func advance(hasNoClientLoad: Bool) {
         guard !scheduler.isIdle, context.storage.failure == nil else { return }
-        scheduler.run(isCalm: isCalm) { [replicas] partition in
+        scheduler.run(hasNoClientLoad: hasNoClientLoad) { [replicas] partition in
             guard let replica = replicas[partition] else { return (.none, []) }
             let fetches = replicas.checkIntegrity(replica)
             return (replica.machine.integrityWork, fetches)
@@ -120,14 +120,14 @@ final class IntegrityChecker {
         }
         guard replica.machine.isQuarantined else {
             if quarantined.remove(partition) != nil {
-                aftermath.noteQuarantineEnded(partition)
+                followUp.noteQuarantineEnded(partition)
                 logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
             }
             return false
         }
         guard quarantined.insert(partition).inserted else { return false }
         quarantines += 1
-        aftermath.noteQuarantine(now: context.now)
+        followUp.noteQuarantine(now: context.now)
         logger.error(
             "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
         return true
@@ -137,15 +137,15 @@ final class IntegrityChecker {
     /// find the other corrupt replicas of a large node.
     private func followQuarantines() {
         let trusted = replicas.all.lazy.filter { $0.machine.isMember && !$0.machine.isQuarantined }
-        for partition in aftermath.takeChecks(of: trusted.map(\.partition)) {
+        for partition in followUp.takeChecks(of: trusted.map(\.partition)) {
             checkIntegrity(partition, isUrgent: true)
         }
-        aftermath.update { [replicas] partition in
+        followUp.update { [replicas] partition in
             replicas[partition].map { !$0.machine.isQuarantined && $0.machine.integrityWork != .none } == true
         } isMoving: { [replicas] partition in
             replicas[partition].map { $0.machine.isMember && $0.machine.state.membership.isJoint } == true
         }
     }
 
-    func forgetQuarantines() { (quarantined, aftermath) = ([], CorruptionAftermath()) }
+    func forgetQuarantines() { (quarantined, followUp) = ([], QuarantineFollowUp()) }
 }

@@ -11,8 +11,8 @@ struct IntegrityScheduler {
     private let clock: NodeClock
     private var urgent: [PartitionID] = []
     private var background: [PartitionID] = []
-    private var urgentAt: UInt64 = 0
-    private var backgroundAt: UInt64 = 0
+    private var nextUrgentScanAt: UInt64 = 0
+    private var nextBackgroundScanAt: UInt64 = 0
     /// Rotates among partitions, so that an unreadable partition does not block the rest.
     private var turn = 0
     /// A slice whose page is being prefetched. The wait is charged like a scan, because it occupies the disk.
@@ -36,13 +36,14 @@ struct IntegrityScheduler {
     /// scans get 2% while clients are served, and a third otherwise.
     /// - Parameter scan: scans one page, and returns the partition's remaining work and the reads that the scan waits
     ///   for.
-    mutating func run(isCalm: Bool, scan: (PartitionID) -> (IntegrityWork, [Fetch])) {
+    mutating func run(hasNoClientLoad: Bool, scan: (PartitionID) -> (IntegrityWork, [Fetch])) {
         var now = clock.monotonicNanoseconds()
         let isUrgent = !urgent.isEmpty
-        guard suspended?.fetches.allSatisfy(\.isDone) ?? (now >= (isUrgent ? urgentAt : backgroundAt)) else { return }
+        guard suspended?.fetches.allSatisfy(\.isDone) ?? (now >= (isUrgent ? nextUrgentScanAt : nextBackgroundScanAt))
+        else { return }
         if suspended == nil { turn += 1 }
         let began = suspended.take()?.began ?? now
-        let slice: UInt64 = isUrgent ? 8_000_000 : isCalm ? 3_000_000 : 300_000
+        let slice: UInt64 = isUrgent ? 8_000_000 : hasNoClientLoad ? 3_000_000 : 300_000
         var queue = isUrgent ? urgent : background
         for _ in 0..<Self.maximumPages where !queue.isEmpty {
             let (work, fetches) = scan(queue[turn % queue.count])
@@ -52,9 +53,11 @@ struct IntegrityScheduler {
             guard suspended == nil, now - began < slice else { break }
         }
         if isUrgent {
-            (urgent, urgentAt) = (queue, now + (now - began) / 4)
+            (urgent, nextUrgentScanAt) = (queue, now + (now - began) / 4)
         } else {
-            (background, backgroundAt) = (queue, now + min((now - began) * (isCalm ? 2 : 49), 5_000_000_000))
+            (background, nextBackgroundScanAt) = (
+                queue, now + min((now - began) * (hasNoClientLoad ? 2 : 49), 5_000_000_000)
+            )
         }
     }
 }

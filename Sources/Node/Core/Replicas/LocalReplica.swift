@@ -41,7 +41,7 @@ final class LocalReplica {
 
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
-    func sendMarkers(_ isEnabled: Bool) { machine.sendsMarkers = isEnabled }
+    func sendApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
     func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     func delayClosing(_ isDelayed: Bool) { machine.delayClosing(isDelayed) }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }

@@ -21,7 +21,7 @@ struct PartitionStore: ReplicaStore {
     /// The progress of walks, for display only.
     let walkCount = WalkCount()
     /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
-    private var nextReport: UInt64 = 0
+    private var nextLogAt: UInt64 = 0
     private(set) var quarantine: Version?
     /// The last failure of a call that can't throw, until the core has logged it.
     var failure: StorageError?
@@ -114,8 +114,8 @@ struct PartitionStore: ReplicaStore {
         do {
             return try storage.settle(partition)
         } catch {
-            if storage.nowMilliseconds >= nextReport {
-                (failure, nextReport) = (error, storage.nowMilliseconds + 10_000)
+            if storage.nowMilliseconds >= nextLogAt {
+                (failure, nextLogAt) = (error, storage.nowMilliseconds + 10_000)
             }
             return nil
         }
@@ -135,7 +135,7 @@ struct PartitionStore: ReplicaStore {
 
     mutating func save(quarantine: Version?) {
         self.quarantine = quarantine
-        storage.saveNode(quarantineName, quarantine.map { Array($0.description.utf8) })
+        storage.saveNodeMetadata(quarantineName, quarantine.map { Array($0.description.utf8) })
     }
 
     mutating func acceptLoss() {
@@ -153,7 +153,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     func lastChanges(limit: Int) -> [RecentVersions.Entry] {
-        let versions = storage.overlaid(partition).sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }
+        let versions = storage.overlayKeys(partition).sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 

@@ -10,19 +10,19 @@ struct RepairLimiter {
     private static let repairTimeout: UInt64 = 1_000
 
     /// The last `.repair` input that each state machine was given.
-    private var given: [(isAllowed: Bool, isCalm: Bool)]
+    private var lastInputs: [(isAllowed: Bool, hasNoClientLoad: Bool)]
 
-    init(partitions: Int) { given = Array(repeating: (true, false), count: partitions) }
+    init(partitions: Int) { lastInputs = Array(repeating: (true, false), count: partitions) }
 
-    mutating func tick(_ replicas: Replicas, isCalm: Bool, now: UInt64) {
+    mutating func tick(_ replicas: Replicas, hasNoClientLoad: Bool, now: UInt64) {
         let (all, since) = (replicas.all, now - min(now, Self.repairTimeout))
         var repairs = all.count { $0.machine.isRepairing(since: since) }
         for replica in all {
             let wasRepairing = replica.machine.isRepairing(since: since)
             let isAllowed = wasRepairing || repairs < Self.maximumRepairs
-            if given[Int(replica.partition.rawValue)] != (isAllowed, isCalm) {
-                given[Int(replica.partition.rawValue)] = (isAllowed, isCalm)
-                replicas.step(replica.partition, .repair(isAllowed: isAllowed, isCalm: isCalm))
+            if lastInputs[Int(replica.partition.rawValue)] != (isAllowed, hasNoClientLoad) {
+                lastInputs[Int(replica.partition.rawValue)] = (isAllowed, hasNoClientLoad)
+                replicas.step(replica.partition, .repair(isAllowed: isAllowed, hasNoClientLoad: hasNoClientLoad))
             }
             replicas.step(replica.partition, .tick)
             if !wasRepairing, replica.machine.isRepairing(since: since) { repairs += 1 }

@@ -52,7 +52,7 @@ final class Replicas {
     private var firstConnectionDeadline: UInt64?
     private var isDiskFull = false
     private var fullNodes: [NodeID] = []
-    private var leavers: [NodeID] = []
+    private var stoppingNodes: [NodeID] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers) {
         self.context = context
@@ -80,7 +80,7 @@ final class Replicas {
         self.observers = observers
         firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
         for partition in partitions where context.storage.state(of: partition) != .empty { _ = create(partition) }
-        for partition in context.storage.changedPartitions { step(partition, .corrupt) }
+        for partition in context.storage.inconsistentPartitions { step(partition, .corrupt) }
         if let map = cluster.map { install(map) }
     }
 
@@ -90,7 +90,7 @@ final class Replicas {
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.verifyReads(verifiesReads) }
         for replica in all { replica.transferLogs(transfersLogs) }
-        for replica in all { replica.sendMarkers(sendsMarkers) }
+        for replica in all { replica.sendApply(sendsApply) }
         firstConnectionDeadline = context.now + Self.firstConnectionMilliseconds
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
@@ -126,27 +126,27 @@ final class Replicas {
         for replica in all { replica.note(fullNodes: fullNodes) }
     }
 
-    func note(leavers: [NodeID]) {
-        guard leavers != self.leavers else { return }
-        self.leavers = leavers
-        stepAll(.leaving(leavers))
+    func note(stoppingNodes: [NodeID]) {
+        guard stoppingNodes != self.stoppingNodes else { return }
+        self.stoppingNodes = stoppingNodes
+        stepAll(.leaving(stoppingNodes))
     }
 
-    func lose(_ peer: NodeID) {
+    func peerDisconnected(_ peer: NodeID) {
         // A late message would make the peer look alive and delay the election.
         continuations.removeAll { if case .message(peer, _, _) = $0.input { true } else { false } }
         stepAll(.peerLost(peer))
     }
 
-    func giveUpOnUnconnectedPeers() {
+    func timeOutUnconnectedPeers() {
         guard let deadline = firstConnectionDeadline, context.now >= deadline else { return }
         firstConnectionDeadline = nil
-        for peer in unconnectedPeers { lose(peer) }
+        for peer in unconnectedPeers { peerDisconnected(peer) }
     }
 
     private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
     private var transfersLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
-    private var sendsMarkers: Bool { cluster.level >= ClusterLevel.applyMarkers }
+    private var sendsApply: Bool { cluster.level >= ClusterLevel.applyMarkers }
 
     private var unconnectedPeers: [NodeID] {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
@@ -165,13 +165,13 @@ final class Replicas {
         machine.fence = cluster.fence
         machine.verifiesReads = verifiesReads
         machine.transfersLogs = transfersLogs
-        machine.sendsMarkers = sendsMarkers
+        machine.sendsApply = sendsApply
         machine.fullNodes = fullNodes
         let replica = LocalReplica(machine: machine, store: store)
         slots[index] = replica
         observers.status(replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
-        if !leavers.isEmpty { step(partition, .leaving(leavers)) }
+        if !stoppingNodes.isEmpty { step(partition, .leaving(stoppingNodes)) }
         if firstConnectionDeadline == nil {
             for peer in unconnectedPeers { step(partition, .peerLost(peer)) }
         }
@@ -240,7 +240,7 @@ final class Replicas {
                     isDroppable: isDroppable)
             }
         }
-        if output.hasNews { observers.changes(partition) }
+        if output.hasWatchEvents { observers.changes(partition) }
         // Expirations are recorded before the replies, so that an application knows which keys its transaction has
         // expired.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {

@@ -25,7 +25,7 @@ final class WalkCount {
 
     /// The number of keys that the walk has passed in its buckets.
     func keys(behind walk: WalkPosition) -> UInt64 {
-        if walk.isOver { return passed + UInt64(page.count) }
+        if walk.isFinished { return passed + UInt64(page.count) }
         guard let horizon = walk.after else { return 0 }
         return passed + (horizon == after ? 0 : UInt64(count(upTo: horizon)))
     }
@@ -50,7 +50,7 @@ extension Heartbeat.Progress {
     init(passed: UInt64, walk: WalkPosition, nodeKeys: UInt64, nodeBytes: UInt64, partitions: Int) {
         let share = Double(walk.buckets.nonzeroBitCount) / Double(PartitionDigest.bucketCount)
         let expected = Double(nodeKeys) / Double(max(1, partitions)) * share
-        let left = walk.isOver ? 0 : max(0, expected - Double(passed))
+        let left = walk.isFinished ? 0 : max(0, expected - Double(passed))
         let record = nodeKeys == 0 ? 0 : Double(nodeBytes) / Double(nodeKeys)
         self.init(
             keys: passed, keysLeft: Heartbeat.Progress.whole(left),

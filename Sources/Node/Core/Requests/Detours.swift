@@ -8,16 +8,16 @@ struct Detours {
     /// How long a partition may have no known leader here before this node tries its peers. An election has finished by
     /// then.
     static let timeoutMilliseconds: UInt64 = 300
-    private static let memoryMilliseconds: UInt64 = 5_000
+    private static let relayLifetimeMilliseconds: UInt64 = 5_000
 
     /// The nodes that recently knew the leader of a partition.
-    private var known: [Int: (node: NodeID, until: UInt64)] = [:]
+    private var relays: [Int: (node: NodeID, until: UInt64)] = [:]
 
     mutating func note(_ node: NodeID, knowsLeaderOf partition: Int, now: UInt64) {
-        known[partition] = (node, now + Self.memoryMilliseconds)
+        relays[partition] = (node, now + Self.relayLifetimeMilliseconds)
     }
 
-    var isEmpty: Bool { known.isEmpty }
+    var isEmpty: Bool { relays.isEmpty }
 
     /// The node that should forward the operation because this node cannot reach a leader; `nil` if the operation
     /// should wait instead.
@@ -33,12 +33,12 @@ struct Detours {
     /// The node that recently knew the leader, as long as this node can't reach the leader itself.
     mutating func relay(for operation: PendingOperation, hint: NodeID?, in view: some RoutingView) -> NodeID? {
         let index = Int(operation.partition.rawValue)
-        guard let (node, until) = known[index], until > view.now, Self.isAllowed(for: operation, in: view) else {
+        guard let (node, until) = relays[index], until > view.now, Self.isAllowed(for: operation, in: view) else {
             return nil
         }
         let leader = if case .follower(let leader) = view.role(in: operation.partition) { leader } else { hint }
         guard view.isConnected(node), leader.map({ !view.isConnected($0) && $0 != view.me }) ?? true else {
-            known[index] = nil
+            relays[index] = nil
             return nil
         }
         return node

@@ -16,7 +16,7 @@ struct LargePrefetch {
 
     /// How long a fetched transaction has exclusive use of the cache, in milliseconds. It is usually decided much
     /// sooner.
-    private static let longestHold: UInt64 = 5_000
+    private static let maximumHoldMilliseconds: UInt64 = 5_000
 
     private let partKeys: Int
     private var jobs: [Job] = []
@@ -52,7 +52,7 @@ struct LargePrefetch {
         while !jobs.isEmpty, fetches.reversed().allSatisfy(\.isDone) {
             let job: Job = jobs[0]
             guard job.next < job.keys.count else {
-                (holder, fetches) = ((job.id, now + Self.longestHold), [])
+                (holder, fetches) = ((job.id, now + Self.maximumHoldMilliseconds), [])
                 return jobs.removeFirst().id
             }
             jobs[0].next = min(job.next + partKeys, job.keys.count)

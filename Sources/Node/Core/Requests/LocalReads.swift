@@ -197,8 +197,8 @@ final class LocalReads {
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
             guard let page = merge(led, request, wall: context.wall, mayBlock: mayBlock) else { break }
-            let unable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
-            return barriers.add(page, of: led, unable: unable, deadline: deadline, completion: completion)
+            let unavailable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
+            return barriers.add(page, of: led, unavailable: unavailable, deadline: deadline, completion: completion)
         }
         waiting.append((job, attempt, context.prefetcher.takeMisses()))
     }
@@ -206,7 +206,7 @@ final class LocalReads {
     /// Scans the partitions and merges their keys into one page. Returns `nil` if prefetches have to finish first.
     private func merge(
         _ partitions: [PartitionID], _ request: ListRequest, wall: UInt64, mayBlock: Bool,
-        maximumEntries: Int = PageBounds.entriesLookedAt
+        maximumEntries: Int = PageBounds.entriesExamined
     ) -> PageMerge? {
         let page = PageMerge(
             partitions, request, storage: context.storage, wall: wall, mayBlock: mayBlock,

@@ -27,14 +27,14 @@ final class OperationRunner {
     private var prefetch = OperationPrefetch()
     private var largePrefetch: LargePrefetch
     /// The keys from the expiry queue that are being deleted.
-    private var expiring: Set<Key> = []
+    private var deletingFromQueue: Set<Key> = []
     /// The keys from the expiry search that are being deleted. They are counted separately, so that the search's
     /// backlog does not delay the queue.
-    private var searched: Set<Key> = []
+    private var deletingFromSearch: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
     private var shutdownRejection: Refusal?
     /// When this node last received a client operation, or a client's record from another leader.
-    private(set) var servedAt: UInt64 = 0
+    private(set) var lastClientTrafficAt: UInt64 = 0
     private(set) var counters = CoreCounters()
     private(set) var traffic = Traffic()
 
@@ -50,13 +50,15 @@ final class OperationRunner {
     }
 
     var count: Int { router.count }
-    var isCalm: Bool { now >= servedAt + Self.calmAfter }
+    var hasNoClientLoad: Bool { now >= lastClientTrafficAt + Self.calmAfter }
 
     func leader(of partition: PartitionID) -> NodeID? { router.leader(of: partition, in: self) }
     func note(leader: NodeID?, of partition: PartitionID) { router.note(leader: leader, of: partition) }
-    func distrust(_ node: NodeID, _ partition: PartitionID) { router.distrust(node, partition, in: self) }
-    func noteClientTraffic() { servedAt = now }
-    var acceptsReclaimNotes: Bool { disk.acceptsNotes }
+    func invalidateLeader(_ node: NodeID, _ partition: PartitionID) {
+        router.invalidateLeader(node, partition, in: self)
+    }
+    func noteClientTraffic() { lastClientTrafficAt = now }
+    var acceptsReclaimNotes: Bool { disk.supportsReclaimNotes }
     var level: Int { cluster.level }
     func close(with refusal: Refusal) { shutdownRejection = refusal }
 
@@ -86,7 +88,7 @@ final class OperationRunner {
         let pending = PendingOperation(
             partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
             stage: .atMachine)
-        if let refusal = admission() {
+        if let refusal = admissionRejection() {
             return deliver(Router.FinishedOperation(pending, .refused(refusal)), by: nil)
         }
         route(peers.newID(), pending)
@@ -133,7 +135,7 @@ final class OperationRunner {
         replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
     }
 
-    private func admission() -> Refusal? {
+    private func admissionRejection() -> Refusal? {
         if context.storage.failure != nil || cluster.refusal != nil { return .failed }
         if let shutdownRejection { return shutdownRejection }
         return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
@@ -151,7 +153,7 @@ final class OperationRunner {
         guard let replica = replicas[partition], replica.machine.isLeading else { return true }
         var isApplication: Bool { if case .application? = router[id]?.origin { true } else { false } }
         switch disk.admit(
-            operation, in: partition, membership: replica.machine.state.membership, mayStoreNotes: isApplication)
+            operation, in: partition, membership: replica.machine.state.membership, mayStoreReclaimNotes: isApplication)
         {
         case .accept: return true
         case .full: finish(id, .refused(.full))
@@ -204,8 +206,8 @@ final class OperationRunner {
 
     /// Handles an outcome from a local state machine, or from the peer that the operation was forwarded to.
     func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID? = nil) {
-        guard let ending = router.finish(id, outcome, from: node, in: self) else { return }
-        deliver(ending, by: node ?? me)
+        guard let finishedOperation = router.finish(id, outcome, from: node, in: self) else { return }
+        deliver(finishedOperation, by: node ?? me)
     }
 
     func expireOverdue() {
@@ -238,45 +240,47 @@ final class OperationRunner {
         for id in queued { finish(id, .refused(.electing)) }
     }
 
-    func lose(_ peer: NodeID) {
-        for ending in router.lose(peer, in: self) { deliver(ending, by: nil) }
+    func peerDisconnected(_ peer: NodeID) {
+        for finishedOperation in router.peerDisconnected(peer, in: self) { deliver(finishedOperation, by: nil) }
     }
 
     func abandonAll() {
         for id in router.ids(where: { _ in true }) {
-            if let ending = router.abandon(id, .failed, in: self) { deliver(ending, by: nil) }
+            if let finishedOperation = router.abandon(id, .failed, in: self) { deliver(finishedOperation, by: nil) }
         }
     }
 
     private func expire(_ ids: [UInt64]) {
         for id in ids {
-            if let ending = router.expire(id, in: self) { deliver(ending, by: nil) }
+            if let finishedOperation = router.expire(id, in: self) { deliver(finishedOperation, by: nil) }
         }
     }
 
-    private func deliver(_ ending: Router.FinishedOperation, by leader: NodeID?) {
-        switch ending.operation.origin {
+    private func deliver(_ finishedOperation: Router.FinishedOperation, by leader: NodeID?) {
+        switch finishedOperation.operation.origin {
         case .client(let completion):
-            countTraffic(ending)
-            completion(OperationResult(outcome: ending.outcome, leader: cluster.name(of: leader)))
+            countTraffic(finishedOperation)
+            completion(OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
         case .batch(let completion, let id):
-            countTraffic(ending)
-            completion(id, OperationResult(outcome: ending.outcome, leader: cluster.name(of: leader)))
+            countTraffic(finishedOperation)
+            completion(id, OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
         case .listing(let completion):
-            if case .get(let key) = ending.operation.operation, expiring.remove(key) == nil { searched.remove(key) }
-            completion(ending.outcome)
+            if case .get(let key) = finishedOperation.operation.operation, deletingFromQueue.remove(key) == nil {
+                deletingFromSearch.remove(key)
+            }
+            completion(finishedOperation.outcome)
         case .application(_, let completion):
-            completion(ending.outcome)
+            completion(finishedOperation.outcome)
         case .peer(let node, let id), .detour(let node, let id):
-            let outcome: Outcome = ending.operation.deliverable(
-                ending.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
+            let outcome: Outcome = finishedOperation.operation.deliverable(
+                finishedOperation.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read result goes to the link immediately, so that `isCongested` accounts for it when the next
             // result in this turn is sent.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
-            return countFailure(outcome, of: ending.operation, by: leader)
+            return countFailure(outcome, of: finishedOperation.operation, by: leader)
         }
-        countFailure(ending.outcome, of: ending.operation, by: leader)
+        countFailure(finishedOperation.outcome, of: finishedOperation.operation, by: leader)
     }
 
     private func countFailure(_ outcome: Outcome, of pending: PendingOperation, by leader: NodeID?) {
@@ -297,12 +301,17 @@ final class OperationRunner {
         traffic.unknown += other.unknown
     }
 
-    private func countTraffic(_ ending: Router.FinishedOperation) {
-        let step = Traffic.step(of: now - min(ending.operation.begunAt, now))
-        switch ending.outcome {
+    private func countTraffic(_ finishedOperation: Router.FinishedOperation) {
+        let step = Traffic.step(of: now - min(finishedOperation.operation.begunAt, now))
+        switch finishedOperation.outcome {
         case .refused: traffic.refused += 1
         case .unknown: traffic.unknown += 1
-        default: if ending.operation.operation.isWrite { traffic.writes[step] += 1 } else { traffic.reads[step] += 1 }
+        default:
+            if finishedOperation.operation.operation.isWrite {
+                traffic.writes[step] += 1
+            } else {
+                traffic.reads[step] += 1
+            }
         }
     }
 
@@ -311,8 +320,8 @@ final class OperationRunner {
     func deleteExpired() {
         var (reminders, visited) = (0, 0)
         let limit = context.prefetcher.isSlow ? Self.maximumExpiring / 4 : Self.maximumExpiring
-        while expiring.count < limit, visited < Self.expiryVisitsPerTick,
-            let expired = replicas.expiries.next(at: context.wall, limit: limit - expiring.count)
+        while deletingFromQueue.count < limit, visited < Self.expiryVisitsPerTick,
+            let expired = replicas.expiries.next(at: context.wall, limit: limit - deletingFromQueue.count)
         {
             visited += expired.count
             for (key, retries) in expired {
@@ -320,7 +329,7 @@ final class OperationRunner {
                 guard let leader = replicas[partition]?.machine.leader else { continue }
                 if leader == me {
                     guard mayDeleteExpired(key, in: partition) else { continue }
-                    expiring.insert(key)
+                    deletingFromQueue.insert(key)
                     readExpired(key, in: partition)
                 } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.rejectsWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
@@ -336,22 +345,22 @@ final class OperationRunner {
 
     /// Deletes a key that the expiry search has found. At the limit, the key is left for the search's next pass.
     func deleteExpired(_ key: Key, in partition: PartitionID) {
-        guard searched.count < Self.maximumExpiring, mayDeleteExpired(key, in: partition) else { return }
-        searched.insert(key)
+        guard deletingFromSearch.count < Self.maximumExpiring, mayDeleteExpired(key, in: partition) else { return }
+        deletingFromSearch.insert(key)
         readExpired(key, in: partition)
     }
 
     private func mayDeleteExpired(_ key: Key, in partition: PartitionID) -> Bool {
-        guard !expiring.contains(key), !searched.contains(key) else { return false }
+        guard !deletingFromQueue.contains(key), !deletingFromSearch.contains(key) else { return false }
         return replicas[partition]?.machine.isSynced == true && !disk.rejectsWrites
     }
 
     /// Reads the key as its leader, which turns an expired value into a tombstone.
     private func readExpired(_ key: Key, in partition: PartitionID) {
         // No client requested this read, so it must not slow down repairs as client traffic does.
-        let served = servedAt
+        let served = lastClientTrafficAt
         begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
-        servedAt = served
+        lastClientTrafficAt = served
     }
 
     /// The violated invariants at the end of a turn.
@@ -369,11 +378,11 @@ extension OperationRunner: RoutingView {
     var map: ClusterMap? { cluster.map }
 
     func role(in partition: PartitionID) -> Router.Role {
-        guard let replica = replicas[partition] else { return .outsider }
+        guard let replica = replicas[partition] else { return .nonMember }
         if replica.machine.isLeading { return .leader }
-        return replica.machine.isMember ? .follower(of: replica.machine.leader) : .outsider
+        return replica.machine.isMember ? .follower(of: replica.machine.leader) : .nonMember
     }
 
     func isConnected(_ node: NodeID) -> Bool { peers.connected.contains(node) }
-    func serves(_ node: NodeID) -> Bool { peers.serves(node) }
+    func acceptsOperations(_ node: NodeID) -> Bool { peers.acceptsOperations(node) }
 }

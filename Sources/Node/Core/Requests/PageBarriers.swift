@@ -7,20 +7,22 @@ import KVPeers
 struct PageBarriers {
     /// The barrier's timeout on full disks. A barrier behind a value that no quorum has space for never passes, but a
     /// prefix delete still needs the page.
-    private static let fullMilliseconds: UInt64 = 500
+    private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
     private var groups: [Group] = []
 
     mutating func add(
-        _ page: PageMerge, of partitions: [PartitionID], unable: Set<PartitionID>, deadline: UInt64,
+        _ page: PageMerge, of partitions: [PartitionID], unavailable: Set<PartitionID>, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         let group: Group = groups.first { $0.partitions == partitions } ?? Group(partitions)
         if group.pages.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
-        // The page may contain uncommitted records of the partitions in `unable`. The caller removes those records.
-        group.pages.append { [entries = page.entries, reach = page.reach, unable = unable.union(page.incomplete)] in
-            completion(.list(entries, reach: reach, unable: unable.union($0).sorted()))
+        // The page may contain uncommitted records of the partitions in `unavailable`. The caller removes those
+        // records.
+        group.pages.append {
+            [entries = page.entries, reach = page.reach, unavailable = unavailable.union(page.incomplete)] in
+            completion(.list(entries, reach: reach, unavailable: unavailable.union($0).sorted()))
         }
     }
 
@@ -29,7 +31,7 @@ struct PageBarriers {
         for group in exchange(&groups, with: []) {
             group.finishIfComplete()
             for partition in group.partitions {
-                let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullMilliseconds : .max
+                let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullDiskTimeoutMilliseconds : .max
                 operations.begin(
                     partition, .barrier, deadline: min(group.deadline, limit),
                     from: .listing { group.end(partition, hasPassed: $0 == .passed) })

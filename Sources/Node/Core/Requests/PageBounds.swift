@@ -4,7 +4,7 @@ enum PageBounds {
     static let valueBytes = 4 << 20
     /// The maximum number of entries examined for one page, including deleted and expired ones. It bounds how long a
     /// page occupies the core.
-    static let entriesLookedAt = 4_096
+    static let entriesExamined = 4_096
     /// The maximum number of corrupt records that one page skips. It is limited because a leader queries all replicas
     /// for each corrupt record.
     static let corruptRecords = 64

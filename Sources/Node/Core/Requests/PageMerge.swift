@@ -38,7 +38,7 @@ struct PageMerge {
     /// prefetcher has misses.
     init(
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
-        maximumEntries: Int = PageBounds.entriesLookedAt
+        maximumEntries: Int = PageBounds.entriesExamined
     ) {
         self.request = request
         self.storage = storage

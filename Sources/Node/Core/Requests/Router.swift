@@ -10,7 +10,7 @@ protocol RoutingView {
     func role(in partition: PartitionID) -> Router.Role
     func isConnected(_ node: NodeID) -> Bool
     /// Whether the node accepts operations.
-    func serves(_ node: NodeID) -> Bool
+    func acceptsOperations(_ node: NodeID) -> Bool
 }
 
 /// Tracks the operations without an outcome and decides where each one runs. An operation that was rejected before it
@@ -19,7 +19,7 @@ struct Router {
     enum Role: Equatable {
         case leader
         case follower(of: NodeID?)
-        case outsider
+        case nonMember
     }
 
     enum Route: Equatable {
@@ -81,11 +81,11 @@ struct Router {
     func leader(of partition: PartitionID, in view: some RoutingView) -> NodeID? {
         switch view.role(in: partition) {
         case .leader: return view.me
-        case .follower(let leader): return leader.flatMap { view.serves($0) ? $0 : nil }
-        case .outsider:
+        case .follower(let leader): return leader.flatMap { view.acceptsOperations($0) ? $0 : nil }
+        case .nonMember:
             let index = Int(partition.rawValue)
-            if let hint = hints[index], view.isConnected(hint), view.serves(hint) { return hint }
-            return view.map?.partitions[index].members.first { view.isConnected($0) && view.serves($0) }
+            if let hint = hints[index], view.isConnected(hint), view.acceptsOperations(hint) { return hint }
+            return view.map?.partitions[index].members.first { view.isConnected($0) && view.acceptsOperations($0) }
         }
     }
 
@@ -93,7 +93,7 @@ struct Router {
 
     /// Stops assuming that `node` is the partition's leader. For a partition without a local replica, the next replica
     /// is tried instead.
-    mutating func distrust(_ node: NodeID, _ partition: PartitionID, in view: some RoutingView) {
+    mutating func invalidateLeader(_ node: NodeID, _ partition: PartitionID, in view: some RoutingView) {
         guard Int(partition.rawValue) < hints.count, leader(of: partition, in: view) == node else { return }
         note(leader: Self.member(of: partition, after: node, in: view), of: partition)
     }
@@ -214,16 +214,16 @@ struct Router {
     }
 
     /// Handles a broken link to a peer. Reads are retried; writes may or may not have been applied.
-    mutating func lose(_ node: NodeID, in view: some RoutingView) -> [FinishedOperation] {
-        var endings: [FinishedOperation] = []
+    mutating func peerDisconnected(_ node: NodeID, in view: some RoutingView) -> [FinishedOperation] {
+        var finishedOperations: [FinishedOperation] = []
         for id in ids(where: { $0.stage == .forwarded(node) }) {
             if operations[ID(id)]?.operation.isWrite == false {
                 wait(id, now: view.now)
-            } else if let ending = abandon(id, .failed, in: view) {
-                endings.append(ending)
+            } else if let finishedOperation = abandon(id, .failed, in: view) {
+                finishedOperations.append(finishedOperation)
             }
         }
-        return endings
+        return finishedOperations
     }
 
     private mutating func mayRetry(

@@ -6,74 +6,74 @@ import Synchronization
 /// A request never uses the result of a listing that began before the request arrived, because that result could lack
 /// an acknowledged write. The requests that arrive during one listing share the next listing.
 final class SharedListings: Sendable {
-    private typealias Follower = CheckedContinuation<ListReply?, Never>
+    private typealias Waiter = CheckedContinuation<ListReply?, Never>
 
-    private struct Line {
+    private struct ListingQueue {
         /// The number of listings that are running or waiting.
         var listings: Int = 0
         /// Delays the next listing until this task finishes or is cancelled.
         var gate: Task<Void, Never>?
-        var followers: [Follower] = []
+        var waiters: [Waiter] = []
     }
 
-    private let lines = Mutex<[ListRequest: Line]>([:])
-    private let longestWait: Duration
+    private let queues = Mutex<[ListRequest: ListingQueue]>([:])
+    private let maximumWait: Duration
 
-    /// - Parameter longestWait: how long to wait for the previous listing, which may be blocked by an unavailable
+    /// - Parameter maximumWait: how long to wait for the previous listing, which may be blocked by an unavailable
     ///   partition.
-    init(longestWait: Duration = .milliseconds(20)) { self.longestWait = longestWait }
+    init(maximumWait: Duration = .milliseconds(20)) { self.maximumWait = maximumWait }
 
     /// The number of requests that will share the next listing.
     func waiting(for request: ListRequest) -> Int {
-        lines.locked { $0[request].map { $0.followers.count + ($0.gate == nil ? 0 : 1) } ?? 0 }
+        queues.locked { $0[request].map { $0.waiters.count + ($0.gate == nil ? 0 : 1) } ?? 0 }
     }
 
     func run(_ request: ListRequest, _ list: () async -> ListReply) async -> ListReply {
-        var isFollower: Bool = false
+        var isWaiter: Bool = false
         var gate: Task<Void, Never>?
-        let shared: ListReply? = await withCheckedContinuation { follower in
-            (isFollower, gate) = enter(request, follower)
-            if !isFollower { follower.resume(returning: nil) }
+        let shared: ListReply? = await withCheckedContinuation { waiter in
+            (isWaiter, gate) = enter(request, waiter)
+            if !isWaiter { waiter.resume(returning: nil) }
         }
         if let shared { return shared }
-        if isFollower { return await list() }
-        var followers: [Follower] = []
+        if isWaiter { return await list() }
+        var waiters: [Waiter] = []
         if let gate {
             await gate.value
-            followers = lines.locked { lines in
-                lines[request]?.gate = nil
-                return exchange(&lines[request, default: Line()].followers, with: [])
+            waiters = queues.locked { queues in
+                queues[request]?.gate = nil
+                return exchange(&queues[request, default: ListingQueue()].waiters, with: [])
             }
         }
         let reply: ListReply = await list()
         leave(request)?.cancel()
         // A cancelled listing stops early, so the requests that share it must run their own listings.
-        for follower in followers { follower.resume(returning: Task.isCancelled ? nil : reply) }
+        for waiter in waiters { waiter.resume(returning: Task.isCancelled ? nil : reply) }
         return reply
     }
 
-    private func enter(_ request: ListRequest, _ follower: Follower) -> (isFollower: Bool, gate: Task<Void, Never>?) {
-        lines.locked { [longestWait] lines in
-            var line: Line = lines.removeValue(forKey: request) ?? Line()
-            defer { lines[request] = line }
-            guard line.gate == nil else {
-                line.followers.append(follower)
+    private func enter(_ request: ListRequest, _ waiter: Waiter) -> (isWaiter: Bool, gate: Task<Void, Never>?) {
+        queues.locked { [maximumWait] queues in
+            var queue: ListingQueue = queues.removeValue(forKey: request) ?? ListingQueue()
+            defer { queues[request] = queue }
+            guard queue.gate == nil else {
+                queue.waiters.append(waiter)
                 return (true, nil)
             }
             // The only error is the cancellation that opens the gate.
-            if line.listings > 0 { line.gate = Task { try? await Task.sleep(for: longestWait) } }
-            line.listings += 1
-            return (false, line.gate)
+            if queue.listings > 0 { queue.gate = Task { try? await Task.sleep(for: maximumWait) } }
+            queue.listings += 1
+            return (false, queue.gate)
         }
     }
 
     /// Records that a listing has finished, and returns the gate of the next listing.
     private func leave(_ request: ListRequest) -> Task<Void, Never>? {
-        lines.locked { lines in
-            guard var line = lines[request] else { return nil }
-            line.listings -= 1
-            lines[request] = line.listings == 0 ? nil : line
-            return line.gate
+        queues.locked { queues in
+            guard var queue = queues[request] else { return nil }
+            queue.listings -= 1
+            queues[request] = queue.listings == 0 ? nil : queue
+            return queue.gate
         }
     }
 }

@@ -33,7 +33,7 @@ final class WriteTrace: Sendable {
         /// When each replica stored each version. This covers all of the partition's writes: the traced write may wait
         /// before it is proposed, so its version is not known until it has an outcome.
         var stored: [Version: [NodeID: UInt64]] = [:]
-        var isOver = false
+        var isFinished = false
     }
 
     private static let maximumVersions = 1_024
@@ -48,7 +48,7 @@ final class WriteTrace: Sendable {
         self.members = members
     }
 
-    var isOver: Bool { state.locked { $0.isOver } }
+    var isFinished: Bool { state.locked { $0.isFinished } }
 
     func stored(_ version: Version, by node: NodeID) {
         state.locked { state in
@@ -60,7 +60,7 @@ final class WriteTrace: Sendable {
     /// Ends the trace once the write has its outcome. Returns `nil` if this node was not the key's leader.
     func end(_ outcome: Outcome) -> WritePath? {
         state.locked { state in
-            state.isOver = true
+            state.isFinished = true
             guard case .written(let version, _, _, _) = outcome, let stored = state.stored[version] else { return nil }
             return WritePath(
                 chosen: milliseconds(WriteTrace.now()),
@@ -95,7 +95,7 @@ final class WriteTraces {
 
     func noteStored(_ partition: PartitionID, _ input: Input) {
         // Drop finished traces, or every later message would be compared with them.
-        traced.removeAll(where: \.isOver)
+        traced.removeAll(where: \.isFinished)
         guard case .message(let node, let header, .accepted(let sequence)) = input else { return }
         let version = Version(ballot: header.ballot, sequence: sequence)
         for trace in traced where trace.partition == partition { trace.stored(version, by: node) }

@@ -11,7 +11,7 @@ struct PeerMarks {
 
     private var marks: [NodeID: JournalMark]
     private var isDirty = false
-    private var saveAt: UInt64 = 0
+    private var nextSaveAt: UInt64 = 0
 
     init(_ stored: [JournalMark]) { marks = Dictionary(stored.map { ($0.node, $0) }) { $1 } }
 
@@ -24,10 +24,12 @@ struct PeerMarks {
     /// Saves the marks if they have changed. Saves nothing while the storage is degraded, because the last free space
     /// is needed for deletes.
     mutating func save(in context: CoreContext, map: ClusterMap?, immediately: Bool) {
-        guard isDirty, immediately || context.now >= saveAt, context.storage.degradation == nil, let map else { return }
+        guard isDirty, immediately || context.now >= nextSaveAt, context.storage.degradation == nil, let map else {
+            return
+        }
         let nodes = Set(map.nodes.map(\.id))
         marks = marks.filter { nodes.contains($0.key) }
-        (isDirty, saveAt) = (false, context.now + Self.saveInterval)
+        (isDirty, nextSaveAt) = (false, context.now + Self.saveInterval)
         context.save(marks.values.sorted { $0.node < $1.node }, as: Self.name)
     }
 }
@@ -36,7 +38,7 @@ extension CoreContext {
     /// Stages a value of the node's metadata as JSON.
     func save(_ value: some Encodable, as name: String) {
         do {
-            storage.saveNode(name, try Array(JSONEncoder.sorting.encode(value)))
+            storage.saveNodeMetadata(name, try Array(JSONEncoder.sorting.encode(value)))
         } catch {
             logger.error("failed to save node metadata", metadata: ["name": "\(name)", "error": "\(error)"])
         }

@@ -27,7 +27,7 @@ final class RollbackGuard {
     private var latestChange: UInt64 = 0
     private var seenPosition: UInt64 = 0
     private var announced: [NodeID: (mark: JournalMark, at: UInt64)] = [:]
-    private var exchangeAt: UInt64 = 0
+    private var nextExchangeAt: UInt64 = 0
 
     init(_ stored: ClusterState.Stored, context: CoreContext, cluster: ClusterState, peers: Peers) {
         self.context = context
@@ -80,8 +80,8 @@ final class RollbackGuard {
     }
 
     func tick() {
-        guard context.now >= exchangeAt, isEnabled else { return }
-        exchangeAt = context.now + Self.queryInterval
+        guard context.now >= nextExchangeAt, isEnabled else { return }
+        nextExchangeAt = context.now + Self.queryInterval
         saveStart()
         if context.storage.appended != seenPosition { latestChange = context.storage.appended }
         marks.save(in: context, map: cluster.map, immediately: false)

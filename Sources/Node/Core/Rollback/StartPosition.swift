@@ -13,7 +13,7 @@ struct StartPosition: Sendable {
 
     /// The position to report.
     /// - Parameter durable: the journal's current position.
-    func shown(_ durable: UInt64) -> UInt64 { isWelcome ? durable : found }
+    func reported(_ durable: UInt64) -> UInt64 { isWelcome ? durable : found }
 
     mutating func welcomed() { isWelcome = true }
 }

@@ -15,7 +15,7 @@ struct PeerAddressBook {
         }
     }
 
-    mutating func update(_ map: ClusterMap, besides me: NodeID) {
+    mutating func update(_ map: ClusterMap, excluding me: NodeID) {
         (cluster, listed) = (map.cluster, map.nodes.filter { $0.id != me })
         moved = moved.filter { id, report in
             map.node(id).map { $0.incarnation == report.incarnation && $0.boot < report.boot } ?? false

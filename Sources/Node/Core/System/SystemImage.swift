@@ -43,7 +43,7 @@ struct SystemImage {
             return
         }
         let body = Array(bytes.dropLast(4))
-        guard Self.sealed(body) == bytes else { throw Self.corrupt("checksum mismatch in its header") }
+        guard Self.withChecksum(body) == bytes else { throw Self.corrupt("checksum mismatch in its header") }
         do { head = try JSONDecoder().decode(Head.self, from: Data(body)) } catch { throw Self.corrupt("\(error)") }
         for entry in head.entries {
             guard Self.keys.indices ~= entry.number, 0...1_024 ~= entry.parts else {
@@ -91,7 +91,8 @@ struct SystemImage {
             number: number, set: old.first?.set == 0 ? 1 : 0, parts: 0, version: record.version,
             checksum: record.checksum)
         for start in stride(from: 0, to: value.count, by: Self.partBytes) {
-            storage.saveNode(Self.name(number, entry.set, entry.parts), Array(value[start...].prefix(Self.partBytes)))
+            storage.saveNodeMetadata(
+                Self.name(number, entry.set, entry.parts), Array(value[start...].prefix(Self.partBytes)))
             entry.parts += 1
         }
         head.entries = head.entries.filter { $0.number != number } + [entry]
@@ -107,18 +108,18 @@ struct SystemImage {
 
     private func saveHead(replacing old: [Entry], in storage: NodeStorage) {
         do {
-            storage.saveNode(Self.headName, Self.sealed(Array(try JSONEncoder.sorting.encode(head))))
+            storage.saveNodeMetadata(Self.headName, Self.withChecksum(Array(try JSONEncoder.sorting.encode(head))))
         } catch {
             preconditionFailure("the header consists of integers, which JSON can always encode: \(error)")
         }
         for entry in old {
-            for part in 0..<entry.parts { storage.saveNode(Self.name(entry.number, entry.set, part), nil) }
+            for part in 0..<entry.parts { storage.saveNodeMetadata(Self.name(entry.number, entry.set, part), nil) }
         }
     }
 
     private static func name(_ number: Int, _ set: Int, _ part: Int) -> String { "system_\(number)_\(set)_\(part)" }
 
-    private static func sealed(_ body: [UInt8]) -> [UInt8] {
+    private static func withChecksum(_ body: [UInt8]) -> [UInt8] {
         body + withUnsafeBytes(of: CRC32C.checksum(body).littleEndian) { Array($0) }
     }
 

@@ -17,7 +17,7 @@ final class SystemReplica {
     private var loopback: [Outgoing] = []
     private var requests = SystemRequests()
     private var isTouched = false
-    private var hasNews = false
+    private var hasStatusChanged = false
     private var status = SystemStatus()
     private var publishedAt: UInt64 = 0
     /// The node that sent the last heartbeat response. Nodes outside the system partition have no other way to know its
@@ -57,7 +57,8 @@ final class SystemReplica {
     /// Whether a stopping node should wait, because its peers can elect a controller but have not done so yet.
     var awaitsSuccessor: Bool {
         guard mayVote, machine.isMember, machine.leader ?? cluster.me == cluster.me else { return false }
-        return machine.state.membership.canWork(with: peers.connected.subtracting(peers.leavers), policy: .standard)
+        return machine.state.membership.canWork(
+            with: peers.connected.subtracting(peers.stoppingNodes), policy: .standard)
     }
 
     // MARK: Inputs
@@ -132,7 +133,7 @@ final class SystemReplica {
             isTouched = false
             releaseHeld()
         }
-        if hasNews || context.now >= publishedAt + 20 { publish() }
+        if hasStatusChanged || context.now >= publishedAt + 20 { publish() }
     }
 
     func stop() {
@@ -160,7 +161,7 @@ final class SystemReplica {
 
     private func admits(_ message: Message) -> Bool {
         // Records that the journal cannot take would accumulate in memory.
-        let hasSpace = !context.storage.isJournalRejected
+        let hasSpace = !context.storage.isJournalBlocked
         switch message {
         case .accept(let key, let record), .copy(let key, let record):
             return hasSpace && SystemImage.canStore(record, under: key)
@@ -186,7 +187,7 @@ final class SystemReplica {
                 isDroppable: outgoing.to != cluster.me)
         }
         for reply in turn.output.replies { requests.finish(reply.id, reply.outcome, now: context.now) }
-        hasNews = hasNews || turn.output.statusChanged
+        hasStatusChanged = hasStatusChanged || turn.output.statusChanged
     }
 
     private func releaseHeld() {
@@ -205,12 +206,12 @@ final class SystemReplica {
     }
 
     private func publish() {
-        let isUrgent = leader != status.leader || hasNews && machine.isLeading
+        let isUrgent = leader != status.leader || hasStatusChanged && machine.isLeading
         if cluster.isMapDurable { status.map = cluster.map }
         (status.leader, status.connected) = (leader, peers.connected)
         let ballot = mayVote ? machine.leadingBallot : nil
         status.term = ballot.map { SystemStatus.Term(ballot: $0, epoch: machine.state.membership.epoch) }
-        (hasNews, publishedAt) = (false, context.now)
+        (hasStatusChanged, publishedAt) = (false, context.now)
         board.publish(status, now: context.now)
         if isUrgent { onChange() }
     }

@@ -3,32 +3,34 @@ import KVProtocols
 /// Limits the polls of detached watchers. Each leader has its own queue, so that a hung leader does not delay polls to
 /// other leaders.
 struct CatchUpQueue {
-    private struct Line {
+    private struct LeaderQueue {
         var waiting = UniqueQueue()
         var polling: Set<Int> = []
     }
 
-    private var lines: [NodeID: Line] = [:]
+    private var queues: [NodeID: LeaderQueue] = [:]
 
     mutating func add(_ watcher: Int, for node: NodeID) {
-        if lines[node]?.polling.contains(watcher) != true { lines[node, default: Line()].waiting.append(watcher) }
+        if queues[node]?.polling.contains(watcher) != true {
+            queues[node, default: LeaderQueue()].waiting.append(watcher)
+        }
     }
 
-    mutating func finish(_ watcher: Int, at node: NodeID) { lines[node]?.polling.remove(watcher) }
+    mutating func finish(_ watcher: Int, at node: NodeID) { queues[node]?.polling.remove(watcher) }
 
     /// Returns the polls to send now, so that each leader has at most `concurrency` in flight.
     /// - Parameter poll: builds a watcher's poll, or returns `nil` if the watcher no longer needs one.
     mutating func takePolls(concurrency: Int, _ poll: (Int, NodeID) -> WatchPoll?) -> [WatchPoll] {
-        guard !lines.isEmpty else { return [] }
+        guard !queues.isEmpty else { return [] }
         var polls: [WatchPoll] = []
-        for node in lines.keys.sorted() {
-            guard var line = lines.removeValue(forKey: node) else { continue }
-            while line.polling.count < concurrency, let watcher = line.waiting.popFirst() {
+        for node in queues.keys.sorted() {
+            guard var queue = queues.removeValue(forKey: node) else { continue }
+            while queue.polling.count < concurrency, let watcher = queue.waiting.popFirst() {
                 guard let next = poll(watcher, node) else { continue }
-                line.polling.insert(watcher)
+                queue.polling.insert(watcher)
                 polls.append(next)
             }
-            if !line.polling.isEmpty { lines[node] = line }
+            if !queue.polling.isEmpty { queues[node] = queue }
         }
         return polls
     }

@@ -11,28 +11,30 @@ final class FeedWatchers {
     let feed: WatchFeed
     private var groups: [WatchScope: Group] = [:]
     /// Each watcher's index in its group.
-    private var places: [Int: Int] = [:]
+    private var indexByWatcher: [Int: Int] = [:]
     /// The number of watched prefixes of each length.
     private var lengths: [Int: Int] = [:]
 
     init(_ feed: WatchFeed) { self.feed = feed }
 
-    var isEmpty: Bool { places.isEmpty }
+    var isEmpty: Bool { indexByWatcher.isEmpty }
     var all: [Watcher] { groups.values.flatMap(\.watchers).sorted { $0.id < $1.id } }
 
     func add(_ watcher: Watcher) {
         let group: Group = groups[watcher.scope] ?? Group()
         if groups.updateValue(group, forKey: watcher.scope) == nil { count(watcher.scope, 1) }
-        places[watcher.id] = group.watchers.count
+        indexByWatcher[watcher.id] = group.watchers.count
         group.watchers.append(watcher)
     }
 
     func remove(_ watcher: Watcher) {
-        guard let group = groups[watcher.scope], let place = places.removeValue(forKey: watcher.id) else { return }
+        guard let group = groups[watcher.scope], let groupIndex = indexByWatcher.removeValue(forKey: watcher.id) else {
+            return
+        }
         let last: Watcher = group.watchers.removeLast()
         if last !== watcher {
-            group.watchers[place] = last
-            places[last.id] = place
+            group.watchers[groupIndex] = last
+            indexByWatcher[last.id] = groupIndex
         }
         guard group.watchers.isEmpty else { return }
         groups[watcher.scope] = nil

@@ -14,16 +14,16 @@ final class PendingWatchPoll {
     /// The positions up to which changes have been examined. They also advance past changes that do not match the
     /// prefix.
     private var partitions: [WatchedPartition]
-    private let places: [PartitionID: Int]
+    private let indexByPartition: [PartitionID: Int]
     private let prefix: [UInt8]
     private let values: Bool
-    private let askedAt: UInt64
+    private let receivedAt: UInt64
     private let deadline: UInt64
     private var completion: (@Sendable (PeerReply?) -> Void)?
     private var found: [ChosenChange] = []
     private var foundBytes: Int = 0
     private var lost: [PartitionID] = []
-    private var unable: [PartitionID] = []
+    private var unavailable: [PartitionID] = []
     /// The indices in `partitions` for which the leader has not been able to report changes yet.
     private var unconfirmed: Set<Int> = []
     /// The indices in `partitions` that must be examined again even without new changes.
@@ -33,16 +33,16 @@ final class PendingWatchPoll {
     private var hasInitialPositions: Bool = false
 
     init(
-        partitions: [WatchedPartition], prefix: [UInt8], values: Bool, askedAt: UInt64, deadline: UInt64,
+        partitions: [WatchedPartition], prefix: [UInt8], values: Bool, receivedAt: UInt64, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         self.partitions = partitions
         self.prefix = prefix
         self.values = values
-        self.askedAt = askedAt
+        self.receivedAt = receivedAt
         self.deadline = deadline
         self.completion = completion
-        places = Dictionary(zip(partitions.lazy.map(\.partition), 0...)) { $1 }
+        indexByPartition = Dictionary(zip(partitions.lazy.map(\.partition), 0...)) { $1 }
     }
 
     /// Whether a response with these changes may have reached its size limit, so that more changes may follow.
@@ -61,62 +61,68 @@ final class PendingWatchPoll {
     func fail() { completion.take()?(nil) }
 
     /// Collects new changes, and responds if a response is due.
-    func update(changed: inout [PartitionChanges], retries: Bool, now: UInt64, _ look: WatchPollQueue.ChangeLookup) {
+    func update(changed: inout [PartitionChanges], retries: Bool, now: UInt64, _ lookup: WatchPollQueue.ChangeLookup) {
         guard !isFinished else { return }
         if isNew {
             // The starting partition varies. Otherwise busy partitions could fill every response and starve the rest.
-            for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, look) }
+            for step in partitions.indices { examine((step + Int(now % 65_536)) % partitions.count, lookup) }
             isNew = false
         } else {
-            for index in changed.indices { examine(&changed[index], look) }
-            if retries, !unfinished.isEmpty { for place in unfinished.sorted() { examine(place, look) } }
+            for index in changed.indices { examine(&changed[index], lookup) }
+            if retries, !unfinished.isEmpty {
+                for watchedIndex in unfinished.sorted() { examine(watchedIndex, lookup) }
+            }
         }
         guard isComplete(now: now) else { return }
         let reached: [WatchedPartition] = partitions.indices.filter { !unconfirmed.contains($0) }.map { partitions[$0] }
-        completion.take()?(.changes(exchange(&found, with: []), reached: reached, lost: lost, unable: unable))
+        completion.take()?(.changes(exchange(&found, with: []), reached: reached, lost: lost, unavailable: unavailable))
     }
 
     private func isComplete(now: UInt64) -> Bool {
-        if now >= deadline || isFull || !lost.isEmpty || !unable.isEmpty { return true }
+        if now >= deadline || isFull || !lost.isEmpty || !unavailable.isEmpty { return true }
         if hasInitialPositions, unconfirmed.isEmpty { return true }
-        return !found.isEmpty && now >= askedAt + gatherMilliseconds
+        return !found.isEmpty && now >= receivedAt + gatherMilliseconds
     }
 
-    private func examine(_ news: inout PartitionChanges, _ look: WatchPollQueue.ChangeLookup) {
-        guard let place = places[news.partition], !isFull else { return }
-        guard unfinished.isEmpty, let version = partitions[place].version else { return examine(place, look) }
-        if news.known?.after != version {
-            news.known = (version, look(news.partition, version, [], Self.maximumChanges))
+    private func examine(_ partitionChanges: inout PartitionChanges, _ lookup: WatchPollQueue.ChangeLookup) {
+        guard let watchedIndex = indexByPartition[partitionChanges.partition], !isFull else { return }
+        guard unfinished.isEmpty, let version = partitions[watchedIndex].version else {
+            return examine(watchedIndex, lookup)
+        }
+        if partitionChanges.cached?.after != version {
+            partitionChanges.cached = (version, lookup(partitionChanges.partition, version, [], Self.maximumChanges))
         }
         // The leader may still have this prefix's changes even if it has dropped those of other keys.
-        guard case .told(let changes, let upTo)? = news.known?.changes, changes.count < Self.maximumChanges else {
-            return examine(place, look)
+        guard case .reported(let changes, let upTo)? = partitionChanges.cached?.changes,
+            changes.count < Self.maximumChanges
+        else {
+            return examine(watchedIndex, lookup)
         }
-        partitions[place].version = upTo
+        partitions[watchedIndex].version = upTo
         take(changes)
     }
 
-    private func examine(_ place: Int, _ look: WatchPollQueue.ChangeLookup) {
-        let watched: WatchedPartition = partitions[place]
+    private func examine(_ watchedIndex: Int, _ lookup: WatchPollQueue.ChangeLookup) {
+        let watched: WatchedPartition = partitions[watchedIndex]
         guard !isFull else { return }
-        if !unfinished.isEmpty { unfinished.remove(place) }
-        switch look(watched.partition, watched.version, prefix, Self.maximumChanges) {
-        case .told(let changes, let upTo):
+        if !unfinished.isEmpty { unfinished.remove(watchedIndex) }
+        switch lookup(watched.partition, watched.version, prefix, Self.maximumChanges) {
+        case .reported(let changes, let upTo):
             if watched.version == nil { hasInitialPositions = true }
-            partitions[place].version = upTo
+            partitions[watchedIndex].version = upTo
             take(changes)
             // Changes of other keys count against the limit, so more may follow.
-            if changes.count >= Self.maximumChanges { examine(place, look) }
+            if changes.count >= Self.maximumChanges { examine(watchedIndex, lookup) }
         case .lost(let upTo):
             lost.append(watched.partition)
-            partitions[place].version = upTo
+            partitions[watchedIndex].version = upTo
         case .notYet:
-            unfinished.insert(place)
-            if isNew { unconfirmed.insert(place) }
+            unfinished.insert(watchedIndex)
+            if isNew { unconfirmed.insert(watchedIndex) }
             return
-        case .notLeading, nil: unable.append(watched.partition)
+        case .notLeading, nil: unavailable.append(watched.partition)
         }
-        if !unconfirmed.isEmpty { unconfirmed.remove(place) }
+        if !unconfirmed.isEmpty { unconfirmed.remove(watchedIndex) }
     }
 
     private func take(_ changes: [ChosenChange]) {

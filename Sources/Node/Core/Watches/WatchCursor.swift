@@ -82,12 +82,12 @@ public struct WatchCursor: Hashable, Sendable {
             guard let sequence = WatchCursor.take(&rest) else { return nil }
             versions.append(sequence == 0 ? nil : Version(ballot: last, sequence: sequence - 1))
         }
-        guard format == .full || spread(&rest), rest.isEmpty else { return nil }
+        guard format == .full || readSparseTrailer(&rest), rest.isEmpty else { return nil }
     }
 
     /// Reads the trailer of the sparse format and moves the versions to their partitions. Returns whether the trailer
     /// is valid.
-    private mutating func spread(_ rest: inout ArraySlice<UInt8>) -> Bool {
+    private mutating func readSparseTrailer(_ rest: inout ArraySlice<UInt8>) -> Bool {
         guard let id = WatchCursor.take(&rest), let count = WatchCursor.take(&rest), count <= 16_384 else {
             return false
         }

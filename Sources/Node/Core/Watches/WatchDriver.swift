@@ -48,7 +48,7 @@ final class WatchDriver: WatchRoutes {
             if inbox.deliver(delivery, to: id) { hub.wait(id, now: context.now) }
         }
         for poll in work.polls {
-            requests.ask(poll.node, poll.request, deadline: context.now + Self.timeoutMilliseconds) { [inbox] in
+            requests.sendRequest(poll.node, poll.request, deadline: context.now + Self.timeoutMilliseconds) { [inbox] in
                 inbox.post(.reply(poll, $0))
             }
         }
@@ -63,5 +63,5 @@ final class WatchDriver: WatchRoutes {
             == true
     }
 
-    func distrust(_ node: NodeID, in partition: PartitionID) { operations.distrust(node, partition) }
+    func invalidateLeader(_ node: NodeID, in partition: PartitionID) { operations.invalidateLeader(node, partition) }
 }

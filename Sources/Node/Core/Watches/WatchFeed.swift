@@ -101,10 +101,10 @@ final class WatchFeed {
         return hasCaughtUp
     }
 
-    private func poll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ asked: [Int], wait: UInt32) -> WatchPoll {
+    private func poll(_ purpose: WatchPoll.Purpose, _ node: NodeID, _ requested: [Int], wait: UInt32) -> WatchPoll {
         WatchPoll(
             purpose: purpose, node: node, scope: scope,
-            partitions: asked.map { WatchedPartition($0, after: cursor.versions[$0]) }, waitMilliseconds: wait)
+            partitions: requested.map { WatchedPartition($0, after: cursor.versions[$0]) }, waitMilliseconds: wait)
     }
 }
 
@@ -114,5 +114,5 @@ protocol WatchRoutes {
     func leader(of partition: Int) -> NodeID?
     /// Whether the partition may have a leader that other nodes can reach and this node cannot.
     func lacksLink(toReplicaOf partition: Int) -> Bool
-    func distrust(_ node: NodeID, in partition: PartitionID)
+    func invalidateLeader(_ node: NodeID, in partition: PartitionID)
 }

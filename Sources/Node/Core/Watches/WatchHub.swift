@@ -35,7 +35,7 @@ final class WatchHub {
     let memory = ChangeBatch.Memory()
     private let limits: Limits
     private var watchers: [Int: Watcher] = [:]
-    private var audiences: [Int: FeedWatchers] = [:]
+    private var watchersByFeed: [Int: FeedWatchers] = [:]
     private var feeds: [WatchScope: Int] = [:]
     private var newFeeds: [WatchFeed] = []
     /// The watchers that may need a poll or a delivery.
@@ -65,23 +65,25 @@ final class WatchHub {
                 shared == scope ? start : WatchCursor(cluster: start.cluster, partitions: start.versions.count)
             let feed = WatchFeed(id: id, scope: shared, from: cursor)
             feeds[shared] = id
-            audiences[id] = FeedWatchers(feed)
+            watchersByFeed[id] = FeedWatchers(feed)
             newFeeds.append(feed)
         }
-        guard let audience = feeds[shared].flatMap({ audiences[$0] }) else { return }
-        let watcher = Watcher(id: id, scope: scope, feed: audience.feed, from: start, now: now)
-        audience.add(watcher)
+        guard let feedWatchers = feeds[shared].flatMap({ watchersByFeed[$0] }) else { return }
+        let watcher = Watcher(id: id, scope: scope, feed: feedWatchers.feed, from: start, now: now)
+        feedWatchers.add(watcher)
         watchers[id] = watcher
         phases[id % Self.phases].insert(id)
         pending.append(id)
     }
 
     func leave(_ id: Int) {
-        guard let watcher = watchers.removeValue(forKey: id), let audience = audiences[watcher.feed.id] else { return }
+        guard let watcher = watchers.removeValue(forKey: id), let feedWatchers = watchersByFeed[watcher.feed.id] else {
+            return
+        }
         phases[id % Self.phases].remove(id)
-        audience.remove(watcher)
-        guard audience.isEmpty else { return }
-        audiences[watcher.feed.id] = nil
+        feedWatchers.remove(watcher)
+        guard feedWatchers.isEmpty else { return }
+        watchersByFeed[watcher.feed.id] = nil
         feeds[watcher.feed.scope] = nil
     }
 
@@ -89,7 +91,7 @@ final class WatchHub {
     func wait(_ id: Int, now: UInt64) {
         guard let watcher = watchers[id] else { return }
         watcher.isWaiting = true
-        if watcher.hasNews(now: now) || watcher.awaitsFeed { pending.append(id) }
+        if watcher.needsDelivery(now: now) || watcher.awaitsFeed { pending.append(id) }
     }
 
     /// Processes replies and pending watchers, and returns the polls to send and the deliveries to make.
@@ -105,7 +107,7 @@ final class WatchHub {
             guard let watcher = watchers[id] else { continue }
             watcher.settle(now: now)
             if hasSpace(watcher) { for node in watcher.leadersToPoll { catchUps.add(id, for: node) } }
-            guard watcher.isWaiting, watcher.hasNews(now: now) else { continue }
+            guard watcher.isWaiting, watcher.needsDelivery(now: now) else { continue }
             if isCutOff(watcher, now: now) {
                 leave(id)
                 work.deliveries.append((id, nil))
@@ -136,25 +138,25 @@ final class WatchHub {
         switch poll.purpose {
         case .catchUp(let id):
             catchUps.finish(id, at: poll.node)
-            guard let isUseful = watchers[id]?.catchUp(by: response, to: poll, memory: memory, now: now) else {
+            guard let madeProgress = watchers[id]?.catchUp(by: response, to: poll, memory: memory, now: now) else {
                 return []
             }
-            if isUseful { pending.append(id) } else { retries.append(id) }
+            if madeProgress { pending.append(id) } else { retries.append(id) }
             return []
         case .probe(let id), .follow(let id, _):
-            guard let audience = audiences[id], !audience.feed.hasReplaced(poll) else { return [] }
-            for partition in response.misrouted { routes.distrust(poll.node, in: partition) }
-            distribute(response, to: audience, now: now)
-            if audience.feed.advance(by: response, to: poll) || !response.gaps.isEmpty {
-                for watcher in audience.all where watcher.awaitsFeed { pending.append(watcher.id) }
+            guard let feedWatchers = watchersByFeed[id], !feedWatchers.feed.hasReplaced(poll) else { return [] }
+            for partition in response.misrouted { routes.invalidateLeader(poll.node, in: partition) }
+            distribute(response, to: feedWatchers, now: now)
+            if feedWatchers.feed.advance(by: response, to: poll) || !response.gaps.isEmpty {
+                for watcher in feedWatchers.all where watcher.awaitsFeed { pending.append(watcher.id) }
             }
-            return audience.feed.takePolls()
+            return feedWatchers.feed.takePolls()
         }
     }
 
-    private func distribute(_ response: WatchPoll.Response, to audience: FeedWatchers, now: UInt64) {
-        if !response.gaps.isEmpty { for watcher in audience.all { watcher.note(gaps: response.gaps, now: now) } }
-        audience.distribute(response.changes) { changes, watchers in
+    private func distribute(_ response: WatchPoll.Response, to feedWatchers: FeedWatchers, now: UInt64) {
+        if !response.gaps.isEmpty { for watcher in feedWatchers.all { watcher.note(gaps: response.gaps, now: now) } }
+        feedWatchers.distribute(response.changes) { changes, watchers in
             let batch = ChangeBatch(changes, in: memory)
             for watcher in watchers {
                 if watcher.isWaiting, watcher.queuedBytes == 0 { pending.append(watcher.id) }
@@ -181,7 +183,7 @@ final class WatchHub {
         lastTick = tick
         for id in exchange(&retries, with: []) { pending.append(id) }
         unreachable = [:]
-        return audiences.values.map(\.feed).filter { !$0.followsAll }.sorted { $0.id < $1.id }.flatMap { feed in
+        return watchersByFeed.values.map(\.feed).filter { !$0.followsAll }.sorted { $0.id < $1.id }.flatMap { feed in
             let lost: [Int] = feed.unfollowed.overdue(now: now).filter(routes.lacksLink)
             if !lost.isEmpty { unreachable[feed.id] = Set(lost) }
             return feed.takeProbes(now: now, routes: routes)

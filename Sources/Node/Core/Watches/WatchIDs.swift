@@ -20,11 +20,11 @@ package struct WatchIDs: Sendable {
 
     /// Encodes the position after a report. It must also be called every few seconds while the cursor is unchanged.
     /// O(partitions) for the first watcher that reaches a position, and O(1) for the other watchers of its feed.
-    package mutating func encode(positionAfter news: WatchReport) -> ID {
-        guard let shared = news.ids else { return own.encode(news.cursor, reader: reader, on: node) }
+    package mutating func encode(positionAfter report: WatchReport) -> ID {
+        guard let shared = report.ids else { return own.encode(report.cursor, reader: reader, on: node) }
         own = CursorEncoder()
         return shared.encoders.locked { [reader, node] in
-            $0[reader, default: CursorEncoder()].encode(news.cursor, reader: reader, on: node)
+            $0[reader, default: CursorEncoder()].encode(report.cursor, reader: reader, on: node)
         }
     }
 }
@@ -45,7 +45,7 @@ private struct CursorEncoder: Sendable {
 
     private var last: (cursor: WatchCursor, id: WatchIDs.ID)?
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
-    private var saveAt: UInt64 = 0
+    private var nextSaveAt: UInt64 = 0
 
     mutating func encode(_ cursor: WatchCursor, reader: String?, on node: any NodeService) -> WatchIDs.ID {
         defer { saveIfDue(on: node) }
@@ -64,14 +64,14 @@ private struct CursorEncoder: Sendable {
         let isExact: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
         if isExact, short.count <= Self.maximumBytes { return short }
         checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
-        saveAt = 0
+        nextSaveAt = 0
         return cursor.bytes(since: checkpoint)
     }
 
     private mutating func saveIfDue(on node: any NodeService) {
-        guard let checkpoint, case let now = Clocks.monotonicMilliseconds(), now >= saveAt else { return }
+        guard let checkpoint, case let now = Clocks.monotonicMilliseconds(), now >= nextSaveAt else { return }
         node.save(checkpoint: checkpoint.cursor, as: checkpoint.id)
-        saveAt = now + Self.refreshMilliseconds
+        nextSaveAt = now + Self.refreshMilliseconds
     }
 }
 

@@ -29,7 +29,7 @@ final class WatchInbox: Sendable {
     }
 
     private let state = Mutex(State())
-    private let isFilled = Atomic(false)
+    private let isSignaled = Atomic(false)
     private let wakeCore: @Sendable () -> Void
 
     init(wakeCore: @escaping @Sendable () -> Void = {}) { self.wakeCore = wakeCore }
@@ -74,7 +74,7 @@ final class WatchInbox: Sendable {
 
     // MARK: The core
 
-    var hasEvents: Bool { isFilled.load(ordering: .relaxed) }
+    var hasEvents: Bool { isSignaled.load(ordering: .relaxed) }
 
     func post(_ event: Event) {
         state.locked { if !$0.isClosed { $0.events.append(event) } }
@@ -82,7 +82,7 @@ final class WatchInbox: Sendable {
     }
 
     func takeEvents() -> [Event] {
-        guard isFilled.exchange(false, ordering: .acquiringAndReleasing) else { return [] }
+        guard isSignaled.exchange(false, ordering: .acquiringAndReleasing) else { return [] }
         return state.locked { exchange(&$0.events, with: []) }
     }
 
@@ -107,6 +107,6 @@ final class WatchInbox: Sendable {
     }
 
     private func signal() {
-        if !isFilled.exchange(true, ordering: .acquiringAndReleasing) { wakeCore() }
+        if !isSignaled.exchange(true, ordering: .acquiringAndReleasing) { wakeCore() }
     }
 }

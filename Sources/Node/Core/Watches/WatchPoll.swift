@@ -36,16 +36,18 @@ struct WatchPoll: Sendable {
     /// Interprets the leader's reply.
     /// - Parameter reply: `nil` if no reply arrived in time.
     func response(from reply: PeerReply?) -> Response {
-        guard case .changes(let changes, let reached, let lost, let unable)? = reply else {
+        guard case .changes(let changes, let reached, let lost, let unavailable)? = reply else {
             return Response(misrouted: partitions.map(\.partition))
         }
-        var response = Response(changes: changes, misrouted: unable)
+        var response = Response(changes: changes, misrouted: unavailable)
         let versions = Dictionary(reached.lazy.map { ($0.partition, $0.version) }) { $1 }
         let skipped = Set(lost)
-        for asked in partitions {
-            guard case let version?? = versions[asked.partition] else { continue }
-            response.reached[asked.index] = version
-            if asked.version == nil || skipped.contains(asked.partition) { response.gaps.append(asked.index) }
+        for requested in partitions {
+            guard case let version?? = versions[requested.partition] else { continue }
+            response.reached[requested.index] = version
+            if requested.version == nil || skipped.contains(requested.partition) {
+                response.gaps.append(requested.index)
+            }
         }
         return response
     }

@@ -19,7 +19,7 @@ struct WatchPollQueue {
     /// The polls that are new, or are gathering changes.
     private var active: [PendingWatchPoll] = []
     /// The partitions with changes since the last turn.
-    private var news: Set<PartitionID> = []
+    private var changedPartitions: Set<PartitionID> = []
     private var sweptAt: UInt64 = 0
 
     /// Whether a response is due within a few milliseconds.
@@ -27,7 +27,7 @@ struct WatchPollQueue {
 
     /// Records that a partition has new changes. Also call this when the partition's leader may have changed.
     mutating func note(changesIn partition: PartitionID) {
-        if !waiting.isEmpty { news.insert(partition) }
+        if !waiting.isEmpty { changedPartitions.insert(partition) }
     }
 
     mutating func add(_ watch: PendingWatchPoll) {
@@ -38,13 +38,13 @@ struct WatchPollQueue {
 
     /// Collects new changes, and responds to the polls that are due. Call it at the end of each turn. Costs nothing
     /// without watchers, and little while nothing changes.
-    mutating func tell(now: UInt64, _ look: ChangeLookup) {
+    mutating func respondToPolls(now: UInt64, _ lookup: ChangeLookup) {
         guard !waiting.isEmpty else { return }
         let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds
-        var changed: [PartitionChanges] = news.sorted().map { PartitionChanges(partition: $0) }
-        news.removeAll(keepingCapacity: true)
+        var changed: [PartitionChanges] = changedPartitions.sorted().map { PartitionChanges(partition: $0) }
+        changedPartitions.removeAll(keepingCapacity: true)
         active = (isSweep || !changed.isEmpty ? waiting : active).filter { watch in
-            watch.update(changed: &changed, retries: isSweep, now: now, look)
+            watch.update(changed: &changed, retries: isSweep, now: now, lookup)
             return watch.isGathering
         }
         guard isSweep else { return }
@@ -63,5 +63,5 @@ struct WatchPollQueue {
 struct PartitionChanges {
     let partition: PartitionID
     /// The cached changes of all keys, and the version that they follow.
-    var known: (after: Version?, changes: Changes?)?
+    var cached: (after: Version?, changes: Changes?)?
 }

@@ -16,11 +16,11 @@ final class Watcher {
         /// The position before the batches.
         let start: WatchCursor
         /// A report without changes that holds the state after the batches.
-        let news: WatchReport
+        let finalReport: WatchReport
 
         /// The whole delivery as one report.
         var report: WatchReport {
-            var report: WatchReport = news
+            var report: WatchReport = finalReport
             report.changes = batches.count == 1 ? batches[0].changes : batches.flatMap(\.changes)
             return report
         }
@@ -51,7 +51,7 @@ final class Watcher {
     private var gap: (since: UInt64, cursor: WatchCursor)?
     /// The partitions with missing changes. Later changes in these partitions would show a state that never existed, so
     /// they are dropped; the listing after the reset covers them.
-    private var broken: Set<Int> = []
+    private var gapPartitions: Set<Int> = []
     private var wasBehind: Bool = true
     private var delivered: WatchCursor
 
@@ -93,7 +93,8 @@ final class Watcher {
     }
 
     private func enqueue(_ batch: ChangeBatch?) {
-        let whole: ChangeBatch? = broken.isEmpty ? batch : batch?.filter { !broken.contains(partition(of: $0)) }
+        let whole: ChangeBatch? =
+            gapPartitions.isEmpty ? batch : batch?.filter { !gapPartitions.contains(partition(of: $0)) }
         guard let batch = whole else { return }
         queue.append(batch)
         queuedBytes += batch.bytes
@@ -104,7 +105,7 @@ final class Watcher {
     func note(gaps: [Int], now: UInt64) {
         for index in gaps where partitions.contains(index) && detached[index] == nil {
             if gap == nil { gap = (now, cursor) }
-            broken.insert(index)
+            gapPartitions.insert(index)
             ahead[index] = nil
         }
     }
@@ -162,9 +163,9 @@ final class Watcher {
         // After a leader change, another poll may have fetched the same changes.
         guard poll.partitions.allSatisfy({ detached[$0.index] == .some($0.version) }) else { return false }
         if gap == nil, !response.gaps.isEmpty { gap = (now, cursor) }
-        broken.formUnion(response.gaps)
+        gapPartitions.formUnion(response.gaps)
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
-        var isUseful: Bool = !response.changes.isEmpty
+        var madeProgress: Bool = !response.changes.isEmpty
         for (index, version) in response.reached { detached[index] = version }
         if PendingWatchPoll.mayBeFull(response.changes) { return true }
         for index in poll.confirmed(by: response) {
@@ -173,15 +174,17 @@ final class Watcher {
             }
             detached[index] = nil
             if own > shared { ahead[index] = (own, now) }
-            isUseful = true
+            madeProgress = true
         }
         if detached.isEmpty { detached = [:] }
-        return isUseful
+        return madeProgress
     }
 
     // MARK: Delivering
 
-    func hasNews(now: UInt64) -> Bool { !queue.isEmpty || isDue || wasBehind && !isBehind || isResetDue(now: now) }
+    func needsDelivery(now: UInt64) -> Bool {
+        !queue.isEmpty || isDue || wasBehind && !isBehind || isResetDue(now: now)
+    }
 
     private func isResetDue(now: UInt64) -> Bool {
         guard let gap else { return false }
@@ -192,17 +195,17 @@ final class Watcher {
         let isReset: Bool = isResetDue(now: now)
         if isReset {
             gap = nil
-            broken = []
+            gapPartitions = []
         }
-        var news = WatchReport(isReset: isReset, cursor: gap?.cursor ?? cursor)
-        news.isBehind = isBehind
-        if isAttached, gap == nil { news.ids = feed.ids }
-        wasBehind = news.isBehind
+        var finalReport = WatchReport(isReset: isReset, cursor: gap?.cursor ?? cursor)
+        finalReport.isBehind = isBehind
+        if isAttached, gap == nil { finalReport.ids = feed.ids }
+        wasBehind = finalReport.isBehind
         hadChanges = !queue.isEmpty
         isDue = false
         isWaiting = false
         return Delivery(
             batches: exchange(&queue, with: []), bytes: exchange(&queuedBytes, with: 0),
-            start: exchange(&delivered, with: news.cursor), news: news)
+            start: exchange(&delivered, with: finalReport.cursor), finalReport: finalReport)
     }
 }

@@ -57,9 +57,9 @@ extension PartitionMachine {
     mutating func raiseBallot(to counter: UInt64, in turn: inout Turn<some ReplicaStore>) {
         // A leader that could not be re-elected must keep serving reads.
         guard let ballot = leadingBallot, ballot.counter < counter, counter <= CounterRange.limit / 2,
-            !replica.diskIsFull, replica.quorumRefusal(isWrite: true) == nil
+            !replica.diskIsFull, replica.quorumRejection(isWrite: true) == nil
         else { return }
-        highestSeen = max(highestSeen, counter - 1)
+        highestSeenCounter = max(highestSeenCounter, counter - 1)
         close(.ballot, in: &turn)
     }
 }

@@ -45,7 +45,7 @@ struct Electorate: Hashable, Sendable {
     }
 
     /// Whether the set intersects every write quorum. That is enough to find every chosen record, regardless of R.
-    func meetsEveryWrite(_ set: Set) -> Bool {
+    func intersectsEveryWriteQuorum(_ set: Set) -> Bool {
         reaches(set, members) { [quorum] in $0 - quorum.write(of: $0) + 1 }
             && (previous == 0 || reaches(set, previous) { [previousQuorum] in $0 - previousQuorum.write(of: $0) + 1 })
     }

@@ -6,7 +6,7 @@ struct Candidacy: Sendable {
 
     var phase: Phase
     var ballot: Ballot
-    var polite: Bool
+    var isForced: Bool
     /// The members that granted a pre-vote.
     var supporters: Electorate.Set = 0
     /// The members that have promised.
@@ -16,7 +16,7 @@ struct Candidacy: Sendable {
     /// The transaction records that came with the promises, by member index.
     var registers: [Int: Found<Register>] = [:]
     var sentAt: UInt64
-    var giveUpAt: UInt64
+    var timesOutAt: UInt64
 }
 
 /// Rule 1: becoming the leader. A member without contact with a leader first requests pre-votes, which change no state.
@@ -37,7 +37,7 @@ extension PartitionMachine {
     mutating func tickElection(in turn: inout Turn<some ReplicaStore>) {
         guard leadership == nil, replica.isMember else { return }
         if let candidacy {
-            if turn.now >= candidacy.giveUpAt {
+            if turn.now >= candidacy.timesOutAt {
                 self.candidacy = nil
                 if candidacy.phase == .preparing { expiredCandidacies += 1 }
                 scheduleElection(now: turn.now, first: false)
@@ -47,7 +47,7 @@ extension PartitionMachine {
                 prepareIfSupported(in: &turn)
             }
         } else if turn.now >= electionAt + (replica.defersElection ? 2 * replica.settings.electionTimeout : 0) {
-            askForPreVotes(polite: false, in: &turn)
+            requestPreVotes(isForced: false, in: &turn)
         } else {
             requestLeadershipIfPreferred(in: &turn)
         }
@@ -60,20 +60,20 @@ extension PartitionMachine {
             purgeEpoch: replica.state.purgeEpoch)
     }
 
-    private mutating func askForPreVotes(polite: Bool, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func requestPreVotes(isForced: Bool, in turn: inout Turn<some ReplicaStore>) {
         if leader != nil {
             leader = nil
             turn.output.statusChanged = true
         }
         candidacy = Candidacy(
-            phase: .preVoting, ballot: nextBallot, polite: polite, supporters: replica.mine, sentAt: turn.now,
-            giveUpAt: turn.now + replica.settings.electionTimeout)
-        replica.sendToOthers(.preVote(replica.state.membership, polite: polite), header: header, in: &turn)
+            phase: .preVoting, ballot: nextBallot, isForced: isForced, supporters: replica.ownBit, sentAt: turn.now,
+            timesOutAt: turn.now + replica.settings.electionTimeout)
+        replica.sendToOthers(.preVote(replica.state.membership, isForced: isForced), header: header, in: &turn)
         prepareIfSupported(in: &turn)
     }
 
     private var nextBallot: Ballot {
-        Ballot(counter: max(highestSeen, replica.state.promised.counter) + 1, node: replica.me)
+        Ballot(counter: max(highestSeenCounter, replica.state.promised.counter) + 1, node: replica.me)
     }
 
     /// How long a candidate waits for promises. The timeout doubles with each candidacy that timed out, so that
@@ -86,30 +86,32 @@ extension PartitionMachine {
         else { return }
         // If R is small, other members may still be in contact with a leader, so they get a short time to decline.
         let waited =
-            turn.now + replica.settings.electionTimeout >= candidacy.giveUpAt + replica.settings.retransmit
+            turn.now + replica.settings.electionTimeout >= candidacy.timesOutAt + replica.settings.retransmit
         let reachable = replica.reachable
         guard
             waited || replica.electorate.isMajority(candidacy.supporters)
                 || candidacy.supporters & reachable == reachable
         else { return }
-        prepare(polite: candidacy.polite, in: &turn)
+        prepare(isForced: candidacy.isForced, in: &turn)
     }
 
     /// Raises the ballot and requests promises. The candidate's own promise is durable before any other node sees the
     /// ballot, so a restarted process cannot reuse it.
-    mutating func prepare(polite: Bool, in turn: inout Turn<some ReplicaStore>) {
+    mutating func prepare(isForced: Bool, in turn: inout Turn<some ReplicaStore>) {
         guard replica.isMember else { return }
         let ballot = nextBallot
-        highestSeen = ballot.counter
+        highestSeenCounter = ballot.counter
         replica.logTransfer.beginElection(ballot, under: replica.state.membership)
         replica.promise(ballot, store: turn.store)
         turn.store.save(replica.state)
         candidacy = Candidacy(
-            phase: .preparing, ballot: ballot, polite: polite, sentAt: turn.now, giveUpAt: turn.now + promiseTimeout)
+            phase: .preparing, ballot: ballot, isForced: isForced, sentAt: turn.now,
+            timesOutAt: turn.now + promiseTimeout)
         for node in replica.electorate.nodes where !replica.lost.contains(node) || node == replica.me {
             let message: Message =
                 node == replica.me
-                ? .promised(turn.store.digest, turn.store.register) : .prepare(replica.state.membership, polite: polite)
+                ? .promised(turn.store.digest, turn.store.register)
+                : .prepare(replica.state.membership, isForced: isForced)
             turn.sendWhenDurable(message, to: node, replica.header)
         }
     }
@@ -119,13 +121,14 @@ extension PartitionMachine {
         switch candidacy.phase {
         case .preVoting:
             replica.sendToOthers(
-                .preVote(membership, polite: candidacy.polite), among: ~candidacy.supporters, header: header, in: &turn)
+                .preVote(membership, isForced: candidacy.isForced), among: ~candidacy.supporters, header: header,
+                in: &turn)
         case .preparing:
             // The candidate's own promise must be durable before any other node sees the ballot. Its own `promised`
             // message proves that, because the message is delivered only after the sync.
-            guard candidacy.promises & replica.mine != 0 else { return }
+            guard candidacy.promises & replica.ownBit != 0 else { return }
             replica.sendToOthers(
-                .prepare(membership, polite: candidacy.polite), among: ~candidacy.promises, in: &turn)
+                .prepare(membership, isForced: candidacy.isForced), among: ~candidacy.promises, in: &turn)
         }
     }
 
@@ -136,7 +139,7 @@ extension PartitionMachine {
         guard current.phase == .preVoting else {
             // The member's promise is in transit. A new ballot would only restart the transmission.
             let deadline = turn.now + promiseTimeout
-            candidacy?.giveUpAt = max(current.giveUpAt, deadline)
+            candidacy?.timesOutAt = max(current.timesOutAt, deadline)
             return
         }
         candidacy?.supporters |= replica.electorate.bit(of: from)
@@ -161,7 +164,7 @@ extension PartitionMachine {
         // The candidate's own promise is required. Otherwise its own digest would be missing from the comparison of
         // digests.
         guard let candidacy, replica.electorate.isReadQuorum(candidacy.promises),
-            candidacy.promises & replica.mine != 0
+            candidacy.promises & replica.ownBit != 0
         else { return }
         lead(candidacy, in: &turn)
     }
@@ -187,7 +190,7 @@ extension PartitionMachine {
     mutating func rejected(
         _ rejection: Rejection, by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>
     ) {
-        highestSeen = max(highestSeen, rejection.promised.counter)
+        highestSeenCounter = max(highestSeenCounter, rejection.promised.counter)
         guard header.epoch == replica.state.membership.epoch else { return }
         switch rejection.reason {
         case .membership:

@@ -18,7 +18,7 @@ extension PartitionMachine {
     mutating func leadershipRequested(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         let membership = replica.state.membership
         guard header.epoch == membership.epoch, !membership.isJoint, membership.members.first == from,
-            !replica.leavers.contains(from), let index = replica.electorate.index(of: from),
+            !replica.stoppingNodes.contains(from), let index = replica.electorate.index(of: from),
             let leadership, leadership.isComplete, leadership.isInSync(index), leadership.closing == nil
         else { return }
         close(.handOver(from), in: &turn)
@@ -27,7 +27,8 @@ extension PartitionMachine {
     /// Begins a leadership transfer to `node`, which a later tick completes. Does nothing unless this node is the
     /// leader and `node` is in sync.
     package mutating func transferLeadership(to node: NodeID, now: UInt64) {
-        guard node != replica.me, replica.state.membership.members.contains(node), !replica.leavers.contains(node),
+        guard node != replica.me, replica.state.membership.members.contains(node),
+            !replica.stoppingNodes.contains(node),
             let index = replica.electorate.index(of: node), leadership?.isInSync(index) == true
         else { return }
         let deadline = now + replica.settings.drain
@@ -54,7 +55,7 @@ extension PartitionMachine {
         guard header.epoch == replica.state.membership.epoch, header.ballot.node == from,
             header.ballot >= replica.state.promised, leadership == nil, candidacy == nil, !isQuarantined
         else { return }
-        prepare(polite: true, in: &turn)
+        prepare(isForced: true, in: &turn)
     }
 }
 
@@ -79,26 +80,26 @@ extension Leadership {
     ///
     /// The other members must form a quorum without this node, and be reachable now. With fewer, no member could lead,
     /// and not even reads would be served.
-    mutating func handOverIfUnfit(of replica: inout ReplicaState, now: UInt64) {
+    mutating func transferLeadershipIfUnfit(of replica: inout ReplicaState, now: UInt64) {
         let settings = replica.settings
-        let isLeaving = replica.leavers.contains(replica.me)
-        let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadUntil
-        guard closing == nil, isLeaving || isCorrupt || mayHandOverAsFull(of: &replica, now: now) else { return }
+        let isLeaving = replica.stoppingNodes.contains(replica.me)
+        let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadershipUntil
+        guard closing == nil, isLeaving || isCorrupt || mayTransferForFullDisk(of: &replica, now: now) else { return }
         // A stopping node has the time to wait for members that are busy.
-        let timeout = isLeaving ? 2 * settings.electionTimeout : 2 * settings.beacon
-        guard let asked = succession, now < asked.at + timeout else {
-            succession = (confirmation.request(), at: now)
+        let timeout = isLeaving ? 2 * settings.electionTimeout : 2 * settings.heartbeatInterval
+        guard let poll = successorPoll, now < poll.at + timeout else {
+            successorPoll = (confirmation.request(), at: now)
             return
         }
         let electorate = replica.electorate
         var others: Electorate.Set = 0
         for (index, node) in electorate.nodes.enumerated()
-        where confirmation.lastRound(respondedBy: index) >= asked.round && !replica.leavers.contains(node) {
+        where confirmation.lastRound(respondedBy: index) >= poll.round && !replica.stoppingNodes.contains(node) {
             others |= Electorate.bit(at: index)
         }
-        others &= ~mine
+        others &= ~ownBit
         // A quarantined replica can still make promises and new writes durable in its journal.
-        let voters = isCorrupt && !isLeaving ? others | mine : others
+        let voters = isCorrupt && !isLeaving ? others | ownBit : others
         guard electorate.isReadQuorum(voters), electorate.isWriteQuorum(voters) else { return }
         let successors = electorate.nodes.indices.filter { index in
             others & Electorate.bit(at: index) != 0
@@ -112,7 +113,7 @@ extension Leadership {
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
             ?? (isLeaving || isCorrupt ? inSync.first ?? successors.first : nil)
         guard let successor else { return }
-        if !isLeaving { replica.keepsLeadUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
+        if !isLeaving { replica.keepsLeadershipUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.
         closing = Closing(
             reason: .handOver(electorate.nodes[successor]), deadline: now + (isLeaving ? 8 : 1) * settings.drain)
@@ -120,7 +121,7 @@ extension Leadership {
 
     /// Whether to transfer leadership now because the disk is full. The transfer is repeated only periodically, because
     /// the other members' disks may be full too.
-    private func mayHandOverAsFull(of replica: inout ReplicaState, now: UInt64) -> Bool {
-        replica.diskIsFull && now >= replica.keepsLeadUntil && !replica.state.membership.isJoint && isComplete
+    private func mayTransferForFullDisk(of replica: inout ReplicaState, now: UInt64) -> Bool {
+        replica.diskIsFull && now >= replica.keepsLeadershipUntil && !replica.state.membership.isJoint && isComplete
     }
 }

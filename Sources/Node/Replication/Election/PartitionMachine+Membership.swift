@@ -9,7 +9,7 @@ extension PartitionMachine {
     /// A follower with a live leader notifies the leader of the new membership. The follower stays in the current
     /// membership until the leader requests its promise in the new one, because the leader's writes cannot finish
     /// without its followers' responses.
-    mutating func consider(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
+    mutating func handleMembership(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
         let epoch = replica.state.membership.epoch
         guard membership.epoch > epoch, membership.epoch >= fence else { return }
         if leadership != nil {
@@ -18,7 +18,7 @@ extension PartitionMachine {
             hasLiveLeader(besides: replica.me, now: turn.now)
         {
             guard announced == nil else { return }
-            announced = (membership, until: turn.now + replica.settings.drain + 2 * replica.settings.beacon)
+            announced = (membership, until: turn.now + replica.settings.drain + 2 * replica.settings.heartbeatInterval)
             replica.send(.install(membership), to: leader, in: &turn)
         } else {
             adoptIfNewer(membership, in: &turn)
@@ -34,7 +34,7 @@ extension PartitionMachine {
         if leadership == nil {
             adoptIfNewer(announced.membership, in: &turn)
         } else {
-            consider(announced.membership, in: &turn)
+            handleMembership(announced.membership, in: &turn)
         }
     }
 
@@ -42,10 +42,10 @@ extension PartitionMachine {
         let old = replica.state.membership
         guard membership.epoch > old.epoch, membership.epoch >= fence else { return }
         if let announced, announced.membership.epoch <= membership.epoch { self.announced = nil }
-        let led = leadership != nil
+        let wasLeader = leadership != nil
         // The other members wait for the leader to introduce the membership. A leader that is no longer a member cannot
         // do so later, so it sends the membership now.
-        if led, !membership.contains(replica.me) { replica.sendToOthers(.install(membership), in: &turn) }
+        if wasLeader, !membership.contains(replica.me) { replica.sendToOthers(.install(membership), in: &turn) }
         stepDown(in: &turn)
         if isStale(under: membership, knowing: old.epoch, digest: turn.store.digest) {
             replica.wipe(store: &turn.store)
@@ -56,13 +56,13 @@ extension PartitionMachine {
         replica.electorate = Electorate(membership, policy: replica.policy)
         turn.output.statusChanged = true
         leader = nil
-        heardAt = turn.now
-        if led, replica.isMember {
-            prepare(polite: true, in: &turn)
+        lastLeaderContactAt = turn.now
+        if wasLeader, replica.isMember {
+            prepare(isForced: true, in: &turn)
         } else {
             scheduleElection(now: turn.now, first: true)
             // The previous leader gets to try first, so that no waiting operations are dropped.
-            electionAt += replica.settings.beacon
+            electionAt += replica.settings.heartbeatInterval
         }
     }
 
@@ -79,8 +79,8 @@ extension PartitionMachine {
 
     /// Stops proposing. Once nothing is in flight, or at the deadline, takes the action that `reason` specifies.
     mutating func close(_ reason: Leadership.Closing.Reason, in turn: inout Turn<some ReplicaStore>) {
-        let counts = leadership?.close(reason, deadline: turn.now + replica.settings.drain)
-        if counts == true { closeIfDrained(in: &turn) }
+        let didApply = leadership?.close(reason, deadline: turn.now + replica.settings.drain)
+        if didApply == true { closeIfDrained(in: &turn) }
     }
 
     mutating func closeIfDrained(in turn: inout Turn<some ReplicaStore>) {
@@ -96,17 +96,17 @@ extension PartitionMachine {
             stepDown(in: &turn)
             // Members that follow another leader must be free to decline. Two leaders without a link between them
             // would otherwise depose each other indefinitely.
-            prepare(polite: false, in: &turn)
+            prepare(isForced: false, in: &turn)
         case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
             // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
             // unknown outcome.
             self.leadership?.closing = nil
-        case .handOver where turn.now < closing.deadline && leadership.leavesLargeRegister:
+        case .handOver where turn.now < closing.deadline && leadership.hasLargeFinishedRegister:
             self.leadership?.writeRegister(of: &replica, in: &turn)
         case .handOver(let successor):
             replica.send(.handOver, to: successor, in: &turn)
             stepDown(in: &turn)
-            heardAt = turn.now
+            lastLeaderContactAt = turn.now
             electionAt = turn.now + replica.settings.electionTimeout
         }
     }
@@ -145,7 +145,7 @@ extension PartitionMachine {
         // A partition that lost all replicas is recovered without a move. Only a recovery adds members at epoch 0.
         guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.me) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
-        highestSeen = max(highestSeen, replica.state.promised.counter)
+        highestSeenCounter = max(highestSeenCounter, replica.state.promised.counter)
         // The data directories date from different times, so the changes between those times are unknown.
         guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)

@@ -10,8 +10,8 @@ extension Leadership {
     mutating func sendConfirmIfWanted(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard confirmation.isWanted else { return }
         let leader = replica.electorate.index(of: replica.me)
-        if succession?.round == confirmation.nextRound
-            || confirmation.isDue(now: turn.now, interval: replica.settings.beacon)
+        if successorPoll?.round == confirmation.nextRound
+            || confirmation.isDue(now: turn.now, interval: replica.settings.heartbeatInterval)
         {
             routing.probe(from: confirmation.nextRound)
         }
@@ -20,7 +20,7 @@ extension Leadership {
         let claim = replica.claims.send(in: round, store: turn.store)
         replica.sendToOthers(Self.message(of: round, claim), among: only ?? .max, in: &turn)
         if let only { routing.withhold(.init(round: round, claim: claim, recipient: only, sentAt: turn.now)) }
-        if replica.electorate.isReadQuorum(mine) {
+        if replica.electorate.isReadQuorum(ownBit) {
             // The leader alone is a read quorum here, and its promise was durable before it was elected. Its own
             // confirmation does not wait for the disk, because a full disk must not prevent reads.
             replica.send(.confirmed(round: round), to: replica.me, in: &turn)

@@ -11,8 +11,8 @@ extension Leadership {
 
     /// Whether this leader has its peers verify versions. With a read quorum of one it cannot, because reads then
     /// exchange no message that could carry a claim.
-    private func asksPeers(_ replica: borrowing ReplicaState) -> Bool {
-        replica.verifiesReads && !replica.electorate.isReadQuorum(mine) && !replica.integrity.isQuarantined
+    private func verifiesWithPeers(_ replica: borrowing ReplicaState) -> Bool {
+        replica.verifiesReads && !replica.electorate.isReadQuorum(ownBit) && !replica.integrity.isQuarantined
     }
 
     /// Claims the versions of the operation's keys, each only once. Many keys take several rounds, so that no replica
@@ -20,17 +20,17 @@ extension Leadership {
     mutating func awaitsClaim(
         _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {
-        guard waiting.claimedKeys < keys.count, asksPeers(replica) else { return false }
+        guard waiting.claimedKeys < keys.count, verifiesWithPeers(replica) else { return false }
         let round = confirmation.nextRound
         if waiting.claimedIn == 0 { waiting.claimedIn = round }
         let isWrite = waiting.operation.isWrite
-        var (isVerified, capacity): (Bool, Int) = (true, replica.settings.claimKeys)
+        var (isVerified, remainingKeys): (Bool, Int) = (true, replica.settings.claimKeys)
         for key in keys.dropFirst(waiting.claimedKeys) {
             waiting.claimedKeys += 1
             let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
             guard !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) else { continue }
-            (isVerified, capacity) = (false, capacity - 1)
-            if capacity <= 0 { break }
+            (isVerified, remainingKeys) = (false, remainingKeys - 1)
+            if remainingKeys <= 0 { break }
         }
         guard !isVerified else { return false }
         waiting.round = confirmation.request()
@@ -49,7 +49,9 @@ extension Leadership {
             return .deferred
         }
         let record = found.value
-        if !replica.integrity.isQuarantined, !asksPeers(replica) || replica.claims.verifies(key, is: record?.version) {
+        if !replica.integrity.isQuarantined,
+            !verifiesWithPeers(replica) || replica.claims.verifies(key, is: record?.version)
+        {
             return .verified(record)
         }
         switch replica.attest(key, is: record?.version, store: turn.store) {
@@ -68,7 +70,7 @@ extension Leadership {
 
     /// The last round that has a response from every replica that could confirm a claim.
     func roundRespondedByAll(of replica: borrowing ReplicaState) -> UInt64 {
-        let others = replica.reachable & ~mine
+        let others = replica.reachable & ~ownBit
         var lowest = confirmation.confirmedRound
         for index in peers.indices where others & Electorate.bit(at: index) != 0 && isInSync(index) {
             lowest = min(lowest, confirmation.lastRound(respondedBy: index))

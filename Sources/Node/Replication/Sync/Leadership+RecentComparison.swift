@@ -4,22 +4,22 @@ import KVProtocols
 /// promise. Since then, only this leader has changed anything, and its own changes are known or in flight.
 extension Leadership {
     mutating func compareRecent(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard let sync, case let others = sync.participants & ~mine, others != 0,
+        guard let sync, case let others = sync.participants & ~ownBit, others != 0,
             let me = replica.electorate.index(of: replica.me),
             let own = replica.recentVersions(buckets: sync.buckets, keys: [], asOf: ballot, store: turn.store)
         else { return beginWalk(sync?.buckets ?? 0, of: &replica, in: &turn) }
         self.sync?.comparison = RecentComparison(own, by: me, others: others)
-        askForRecentVersions(of: &replica, in: &turn)
+        requestRecentVersions(of: &replica, in: &turn)
     }
 
-    func askForRecentVersions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    func requestRecentVersions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, let comparison = sync.comparison else { return }
         for (index, node) in replica.electorate.nodes.enumerated()
         where comparison.waiting & Electorate.bit(at: index) != 0 {
-            let question = Message.recentVersions(
+            let outgoingRequest = Message.recentVersions(
                 round: sync.round, buckets: comparison.listed == nil ? sync.buckets : 0, asPromised: true,
-                keys: comparison.questions[index] ?? [])
-            replica.send(question, to: node, in: &turn)
+                keys: comparison.requestedKeys[index] ?? [])
+            replica.send(outgoingRequest, to: node, in: &turn)
         }
     }
 
@@ -51,7 +51,7 @@ extension Leadership {
     ) {
         var comparison = comparison
         comparison.beginSecondRound()
-        if let me = replica.electorate.index(of: replica.me), let missing = comparison.questions[me] {
+        if let me = replica.electorate.index(of: replica.me), let missing = comparison.requestedKeys[me] {
             let own = replica.recentVersions(buckets: 0, keys: missing, asOf: ballot, store: turn.store)
             guard let own, comparison.take(own, by: me) else {
                 return beginWalk(sync?.buckets ?? 0, of: &replica, in: &turn)
@@ -61,7 +61,7 @@ extension Leadership {
         sync?.round = replica.newWalkRound()
         sync?.sentAt = turn.now
         sync?.comparison = comparison
-        askForRecentVersions(of: &replica, in: &turn)
+        requestRecentVersions(of: &replica, in: &turn)
     }
 
     /// Subtracts the listed keys from the digests, once every participant's version of each key is known. Buckets whose

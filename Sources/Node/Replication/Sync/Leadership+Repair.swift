@@ -8,8 +8,10 @@ extension Leadership {
         if repair == nil, replica.mayBeginRepair { startRepair(of: &replica, in: &turn) }
         if let repair, turn.now >= repair.sentAt + replica.settings.resendTimeout(bytes: repair.bytes) {
             self.repair?.sentAt = turn.now
-            if repair.asked != nil || repair.askedRound == repair.round { ask(of: &replica, in: &turn) }
-            copyPagesAgain(repair, of: &replica, in: &turn)
+            if repair.requestedKeys != nil || repair.requestedRound == repair.round {
+                sendRequest(of: &replica, in: &turn)
+            }
+            resendPages(repair, of: &replica, in: &turn)
         }
         continueRepair(of: &replica, in: &turn)
         compareDigests(of: &replica, in: &turn)
@@ -17,7 +19,7 @@ extension Leadership {
 
     /// Resends the copies that the member has not acknowledged. Keys that have since been written are examined again
     /// instead, so that an acknowledgement of the original message covers everything that remains in the page.
-    private mutating func copyPagesAgain(
+    private mutating func resendPages(
         _ repair: Repair, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard !repair.pages.isEmpty else { return }
@@ -39,11 +41,11 @@ extension Leadership {
                 .copyAll(round: page.round, records), to: replica.electorate.nodes[repair.member], in: &turn)
             round.spend(page.bytes, on: member)
         }
-        round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
+        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
     }
 
     private mutating func startRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        let reachable = replica.reachable & ~mine
+        let reachable = replica.reachable & ~ownBit
         let member = peers.indices.first { index in
             peers[index].hasPromised && peers[index].lackingBuckets != 0 && reachable & Electorate.bit(at: index) != 0
                 && turn.now >= peers[index].repairableAt
@@ -61,24 +63,26 @@ extension Leadership {
             // The mark preserves this node's versions as of the request, even if this node writes before the response
             // arrives.
             replica.markPromise(store: turn.store)
-            let asked = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
+            let requestedKeys = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
-                member: member, buckets: buckets, asked: asked, round: replica.newWalkRound(), sentAt: turn.now)
+                member: member, buckets: buckets, requestedKeys: requestedKeys, round: replica.newWalkRound(),
+                sentAt: turn.now)
         }
-        ask(of: &replica, in: &turn)
+        sendRequest(of: &replica, in: &turn)
     }
 
     /// Sends the next request to the member, or repeats the current one.
-    private mutating func ask(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func sendRequest(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let repair else { return }
-        let question: Message
-        if let keys = repair.asked {
-            question = .recentVersions(round: repair.round, buckets: repair.buckets, asPromised: false, keys: keys)
+        let outgoingRequest: Message
+        if let keys = repair.requestedKeys {
+            outgoingRequest = .recentVersions(
+                round: repair.round, buckets: repair.buckets, asPromised: false, keys: keys)
         } else {
-            question = .walk(round: repair.round, buckets: repair.walking, after: repair.after)
-            self.repair?.askedRound = repair.round
+            outgoingRequest = .walk(round: repair.round, buckets: repair.walking, after: repair.after)
+            self.repair?.requestedRound = repair.round
         }
-        replica.send(question, to: replica.electorate.nodes[repair.member], in: &turn)
+        replica.send(outgoingRequest, to: replica.electorate.nodes[repair.member], in: &turn)
     }
 
     // MARK: - Handling the member's responses
@@ -91,11 +95,13 @@ extension Leadership {
         _ round: UInt64, _ theirs: RecentVersions?, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let repair, repair.round == round, repair.member == index, let asked = repair.asked else { return }
-        self.repair?.asked = nil
-        self.repair?.workedAt = turn.now
+        guard let repair, repair.round == round, repair.member == index, let requestedKeys = repair.requestedKeys else {
+            return
+        }
+        self.repair?.requestedKeys = nil
+        self.repair?.lastProgressAt = turn.now
         self.repair?.walking = repair.buckets
-        if let theirs, case let keys = theirs.entries.map(\.key), Set(keys).isSuperset(of: asked),
+        if let theirs, case let keys = theirs.entries.map(\.key), Set(keys).isSuperset(of: requestedKeys),
             let ours = replica.recentVersions(buckets: 0, keys: keys, asOf: ballot, store: turn.store)
         {
             self.repair?.compare(ours, theirs, store: turn.store)
@@ -107,11 +113,11 @@ extension Leadership {
         _ round: UInt64, _ theirs: WalkPage, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let repair, repair.round == round, repair.member == index, !repair.isWalked, repair.asked == nil,
+        guard let repair, repair.round == round, repair.member == index, !repair.isWalked, repair.requestedKeys == nil,
             repair.listed.isEmpty
         else { return }
         self.repair?.sentAt = turn.now
-        self.repair?.workedAt = turn.now
+        self.repair?.lastProgressAt = turn.now
         comparePage(theirs, of: &replica, in: &turn)
         continueRepair(of: &replica, in: &turn)
     }
@@ -136,25 +142,25 @@ extension Leadership {
         }
         // The member is making progress, so its unacknowledged copies are in flight and need not be resent yet.
         repair?.sentAt = now
-        repair?.workedAt = now
+        repair?.lastProgressAt = now
         return repair?.pages.remove(at: position).entries
     }
 
     // MARK: - Copying
 
     mutating func continueRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        let window = Repair.Window(replica.settings, isCalm: replica.isCalm)
+        let window = Repair.Window(replica.settings, hasNoClientLoad: replica.hasNoClientLoad)
         guard repair?.isHalfEmpty(window) == true else { return }
         repairListed(window, of: &replica, in: &turn)
-        guard let repair, repair.asked == nil, repair.listed.isEmpty else { return }
+        guard let repair, repair.requestedKeys == nil, repair.listed.isEmpty else { return }
         if !repair.isWalked, repair.walking != 0 {
             if repair.isExhausted, !repair.pages.isEmpty {
                 comparePage(WalkPage(entries: [], next: nil), of: &replica, in: &turn)
                 repairListed(window, of: &replica, in: &turn)
-            } else if repair.askedRound != repair.round {
+            } else if repair.requestedRound != repair.round {
                 // The next page is requested even if nothing differs. Comparing one page per response leaves time for
                 // other work.
-                ask(of: &replica, in: &turn)
+                sendRequest(of: &replica, in: &turn)
             }
         } else if repair.pages.isEmpty {
             self.repair = nil

@@ -16,7 +16,7 @@ extension Leadership {
         let buckets = disputed(participants, replica.electorate)
         guard buckets != 0 else { return complete(of: &replica, in: &turn) }
         // It is worth waiting briefly for a member's promise, because the member then needs no repair afterwards.
-        guard participants == reachable || turn.now >= since + replica.settings.beacon else { return }
+        guard participants == reachable || turn.now >= since + replica.settings.heartbeatInterval else { return }
         for index in peers.indices where participants & Electorate.bit(at: index) != 0 {
             // From now on, the participants can lack only records that the walk itself leaves unrepaired.
             peers[index].lackingBuckets &= ~buckets
@@ -75,7 +75,7 @@ extension Leadership {
     private mutating func restart(_ sync: Sync, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
     {
         self.sync = nil
-        for index in peers.indices where sync.participants & ~mine & Electorate.bit(at: index) != 0 {
+        for index in peers.indices where sync.participants & ~ownBit & Electorate.bit(at: index) != 0 {
             peers[index].lackingBuckets |= sync.buckets
         }
         startSyncIfPossible(of: &replica, in: &turn)
@@ -86,7 +86,7 @@ extension Leadership {
         _ digest: PartitionDigest, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard !peers[index].hasPromised else { return }
-        peers[index].promised(digest, differing: digestBefore.differing(from: digest))
+        peers[index].promised(digest, differing: digestAtElection.differing(from: digest))
         startSyncIfPossible(of: &replica, in: &turn)
     }
 
@@ -97,14 +97,14 @@ extension Leadership {
         _ buckets: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         sync?.beginWalk(buckets, round: replica.newWalkRound(), now: turn.now)
-        if buckets != 0 { askForPages(of: &replica, in: &turn) }
+        if buckets != 0 { requestPages(of: &replica, in: &turn) }
     }
 
-    mutating func askForPages(
+    mutating func requestPages(
         among members: Electorate.Set = .max, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard let sync else { return }
-        let question = Message.walk(round: sync.round, buckets: sync.walking, after: sync.after)
+        let outgoingRequest = Message.walk(round: sync.round, buckets: sync.walking, after: sync.after)
         for (index, node) in replica.electorate.nodes.enumerated()
         where sync.participants & members & Electorate.bit(at: index) != 0 && sync.pages[index] == nil {
             if node == replica.me {
@@ -115,7 +115,7 @@ extension Leadership {
                 self.sync?.ownRound = sync.round
                 turn.sendWhenDurable(.walked(round: sync.round, page), to: node, replica.header)
             } else {
-                replica.send(question, to: node, in: &turn)
+                replica.send(outgoingRequest, to: node, in: &turn)
             }
         }
     }
@@ -136,7 +136,7 @@ extension Leadership {
     private mutating func comparePages(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
         guard let unsettled = sync?.unsettled.count, unsettled < window,
-            let pages = sync?.takePages(replica.electorate, leader: mine, peers: peers)
+            let pages = sync?.takePages(replica.electorate, leader: ownBit, peers: peers)
         else { return }
         var horizon = pages.horizon
         for listed in pages.listed {
@@ -152,7 +152,7 @@ extension Leadership {
         sync?.isWalked = horizon == nil
         sync?.round = replica.newWalkRound()
         sync?.sentAt = turn.now
-        if horizon != nil { askForPages(of: &replica, in: &turn) }
+        if horizon != nil { requestPages(of: &replica, in: &turn) }
         completeIfSettled(of: &replica, in: &turn)
     }
 
@@ -178,7 +178,7 @@ extension Leadership {
         var holders: Electorate.Set = 0
         for (index, version) in held where version == best { holders |= Electorate.bit(at: index) }
         guard participants & ~holders != 0 else { return }  // all participants have the same version, which is enough
-        if holders & mine != 0, replica.electorate.isWriteQuorum(holders) {
+        if holders & ownBit != 0, replica.electorate.isWriteQuorum(holders) {
             // The record is chosen and stored here, so the key is known without a read. Members that lack the record
             // are repaired afterwards.
             return markMayLack(key, of: replica.electorate.everyone & ~holders)
@@ -221,8 +221,8 @@ extension Leadership {
         let isDue = turn.now >= sync.sentAt + replica.settings.retransmit
         if !sync.isWalked, isDue {
             self.sync?.sentAt = turn.now
-            askForRecentVersions(of: &replica, in: &turn)
-            if sync.isWalking { askForPages(of: &replica, in: &turn) }
+            requestRecentVersions(of: &replica, in: &turn)
+            if sync.isWalking { requestPages(of: &replica, in: &turn) }
         }
         guard isDue || sync.isWalked else { return }
         // If settling a key was abandoned, after a rejected write or a lost query, the key is queried again.

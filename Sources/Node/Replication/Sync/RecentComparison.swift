@@ -3,7 +3,7 @@ import KVProtocols
 /// The first step of a sync: comparing recent changes, so that only buckets that differ in other keys are walked.
 struct RecentComparison: Sendable {
     /// The digest and versions that a participant has reported so far.
-    struct Held: Sendable {
+    struct ReportedVersions: Sendable {
         let digest: PartitionDigest
         var versions: [Key: Version?]
 
@@ -14,16 +14,16 @@ struct RecentComparison: Sendable {
         }
 
         /// The digest of all the participant's records except these keys.
-        func rest(without keys: [Key], seed: UInt64) -> PartitionDigest {
+        func remainder(without keys: [Key], seed: UInt64) -> PartitionDigest {
             var digest = digest
             for key in keys { digest.update(key, from: versions[key] ?? nil, to: nil, seed: seed) }
             return digest
         }
     }
 
-    private var held: [Int: Held]
+    private var held: [Int: ReportedVersions]
     /// The keys requested from each participant in this round.
-    private(set) var questions: [Int: [Key]] = [:]
+    private(set) var requestedKeys: [Int: [Key]] = [:]
     /// The participants that have not responded in this round.
     private(set) var waiting: Electorate.Set
     /// All listed keys in ascending order; `nil` before the second round. In that round, each participant is queried
@@ -31,23 +31,23 @@ struct RecentComparison: Sendable {
     private(set) var listed: [Key]?
 
     init(_ own: RecentVersions, by me: Int, others: Electorate.Set) {
-        held = [me: Held(own)]
+        held = [me: ReportedVersions(own)]
         waiting = others
         let keys = own.entries.map(\.key)
         for index in 0..<Electorate.Set.bitWidth where others & Electorate.bit(at: index) != 0 {
-            questions[index] = keys
+            requestedKeys[index] = keys
         }
     }
 
     /// Records a participant's response. Returns `false` if the response lacks a requested key, or describes a
     /// different point in time than the participant's previous response.
     mutating func take(_ response: RecentVersions, by index: Int) -> Bool {
-        var content = Held(response)
+        var content = ReportedVersions(response)
         if let earlier = held[index] {
             guard earlier.digest == content.digest else { return false }
             content.versions.merge(earlier.versions) { _, earlier in earlier }
         }
-        guard questions[index]?.allSatisfy({ content.versions.keys.contains($0) }) != false else { return false }
+        guard requestedKeys[index]?.allSatisfy({ content.versions.keys.contains($0) }) != false else { return false }
         held[index] = content
         waiting &= ~Electorate.bit(at: index)
         return true
@@ -57,11 +57,11 @@ struct RecentComparison: Sendable {
     mutating func beginSecondRound() {
         let keys = listable
         listed = keys
-        questions = [:]
+        requestedKeys = [:]
         for index in held.keys.sorted() {
             let missing = keys.filter { held[index]?.versions.keys.contains($0) == false }
             guard !missing.isEmpty else { continue }
-            questions[index] = missing
+            requestedKeys[index] = missing
             waiting |= Electorate.bit(at: index)
         }
     }
@@ -70,11 +70,11 @@ struct RecentComparison: Sendable {
     private var listable: [Key] {
         var keys: Set<Key> = []
         for content in held.values { keys.formUnion(content.versions.keys) }
-        var capacity = RecentVersions.maximumBytes
+        var remainingBytes = RecentVersions.maximumBytes
         var kept: [Key] = []
         for key in keys.sorted() {
-            capacity -= RecentVersions.Entry(key: key, version: nil).cost
-            guard capacity >= 0, kept.count < RecentVersions.maximumKeys else { break }
+            remainingBytes -= RecentVersions.Entry(key: key, version: nil).cost
+            guard remainingBytes >= 0, kept.count < RecentVersions.maximumKeys else { break }
             kept.append(key)
         }
         return kept
@@ -85,8 +85,8 @@ struct RecentComparison: Sendable {
     func subtract(in buckets: UInt64, seed: UInt64) -> (listed: [Sync.Listed], differing: UInt64) {
         let keys = listed ?? []
         let members = held.keys.sorted()
-        let rests = members.compactMap { held[$0]?.rest(without: keys, seed: seed) }
-        let differing = rests.dropFirst().reduce(0) { $0 | rests[0].differing(from: $1) }
+        let remainders = members.compactMap { held[$0]?.remainder(without: keys, seed: seed) }
+        let differing = remainders.dropFirst().reduce(0) { $0 | remainders[0].differing(from: $1) }
         // In a bucket whose remainders are equal, the digests prove the listed versions. In other buckets, those
         // versions are unverified backend results, so the walk decides.
         let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in

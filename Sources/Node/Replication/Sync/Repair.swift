@@ -6,14 +6,14 @@ struct Repair: Sendable {
     let member: Int
     let buckets: UInt64
     /// The keys in the first request to the member; `nil` once the member has responded.
-    var asked: [Key]?
+    var requestedKeys: [Key]?
     /// The member's versions of the differing keys that have not been repaired yet, in descending key order.
     var listed: [RecentVersions.Entry] = []
     /// The buckets in which the member differs in keys other than the recently changed ones.
     var walking: UInt64 = 0
     var round: UInt64
     /// The last round whose page was requested.
-    var askedRound: UInt64 = 0
+    var requestedRound: UInt64 = 0
     var after: Key?
     /// Whether the member has no records beyond `after`, except those that this leader has sent since. Its pages then
     /// no longer need to be requested.
@@ -23,21 +23,21 @@ struct Repair: Sendable {
     var pages: [Page] = []
     var sentAt: UInt64
     /// When the repair began, or the member last responded.
-    var workedAt: UInt64
+    var lastProgressAt: UInt64
 
-    init(member: Int, buckets: UInt64, asked: [Key], round: UInt64, sentAt: UInt64) {
+    init(member: Int, buckets: UInt64, requestedKeys: [Key], round: UInt64, sentAt: UInt64) {
         self.member = member
         self.buckets = buckets
-        self.asked = asked
+        self.requestedKeys = requestedKeys
         self.round = round
         self.sentAt = sentAt
-        workedAt = sentAt
+        lastProgressAt = sentAt
     }
 
     /// A repair of a member that had no records in these buckets.
     init(member: Int, emptyIn buckets: UInt64, round: UInt64, sentAt: UInt64) {
-        self.init(member: member, buckets: buckets, asked: [], round: round, sentAt: sentAt)
-        asked = nil
+        self.init(member: member, buckets: buckets, requestedKeys: [], round: round, sentAt: sentAt)
+        requestedKeys = nil
         walking = buckets
         isExhausted = true
     }
@@ -49,8 +49,8 @@ struct Repair: Sendable {
         /// behind the copies in flight in this partition and in up to seven others.
         let bytes: Int
 
-        init(_ settings: MachineSettings, isCalm: Bool) {
-            let factor = isCalm ? max(1, settings.calmRepairFactor) : 1
+        init(_ settings: MachineSettings, hasNoClientLoad: Bool) {
+            let factor = hasNoClientLoad ? max(1, settings.idleRepairFactor) : 1
             copies = settings.repairWindow * factor
             bytes = factor * 64 << 10
         }
@@ -74,12 +74,12 @@ struct Repair: Sendable {
         /// page while the next is in flight. It also has fixed limits, so that other partitions on the same node do not
         /// wait too long.
         func isFull(_ window: Window) -> Bool {
-            entries.count >= max(1, min(Page.longest, window.copies / 2))
-                || bytes >= min(Page.largest, window.bytes / 2)
+            entries.count >= max(1, min(Page.maximumEntries, window.copies / 2))
+                || bytes >= min(Page.maximumBytes, window.bytes / 2)
         }
 
-        private static let longest = 128
-        private static let largest = 128 << 10
+        private static let maximumEntries = 128
+        private static let maximumBytes = 128 << 10
     }
 
     /// The total size of the values in copies that the member has not acknowledged.
@@ -89,11 +89,11 @@ struct Repair: Sendable {
     /// keys are walked.
     mutating func compare(_ ours: RecentVersions, _ theirs: RecentVersions, store: some ReplicaStore) {
         let keys = theirs.entries.map(\.key)
-        let rest = RecentComparison.Held(ours).rest(without: keys, seed: store.digestSeed)
-        let theirRest = RecentComparison.Held(theirs).rest(without: keys, seed: store.digestSeed)
-        walking = buckets & rest.differing(from: theirRest)
+        let remainder = RecentComparison.ReportedVersions(ours).remainder(without: keys, seed: store.digestSeed)
+        let theirRemainder = RecentComparison.ReportedVersions(theirs).remainder(without: keys, seed: store.digestSeed)
+        walking = buckets & remainder.differing(from: theirRemainder)
         var differing = theirs.entries.filter { store.version(of: $0.key).known != $0.version }
-        if theirRest == PartitionDigest(), theirRest != rest {
+        if theirRemainder == PartitionDigest(), theirRemainder != remainder {
             // The member is new and has no other records. The walk iterates over this node's own keys, including those
             // in the request.
             isExhausted = true

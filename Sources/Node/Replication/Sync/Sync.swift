@@ -63,9 +63,9 @@ struct Sync: Sendable {
         guard responded | abstaining == participants, responded & leader != 0 else { return nil }
         for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
             // The leader's page also represents the members that were given the same records.
-            let alike = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
-            let covered = alike.reduce(responded) { $0 | Electorate.bit(at: $1) }
-            guard electorate.meetsEveryWrite(covered) else { return nil }
+            let matchingMembers = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
+            let covered = matchingMembers.reduce(responded) { $0 | Electorate.bit(at: $1) }
+            guard electorate.intersectsEveryWriteQuorum(covered) else { return nil }
         }
         abstaining = 0
         let horizon = pages.values.compactMap(\.next).min()

@@ -6,15 +6,15 @@ extension Leadership {
     private static let tombstoneBatch = 4_096
 
     /// Queues a tombstone as a candidate for purging. If it cannot be queued now, a later search finds it.
-    mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing ReplicaState, now: UInt64) {
+    mutating func queueForPurge(_ key: Key, _ version: Version, of replica: borrowing ReplicaState, now: UInt64) {
         let dueAt = now + replica.settings.electionTimeout / 2
         // While a member is down, candidates would pile up in every partition, so they are left to a later search.
-        let isPilingUp = !mayCollect(of: replica) && tombstones.hasDue(256, now: now)
+        let isPilingUp = !mayPurgeTombstones(of: replica) && tombstones.hasDue(256, now: now)
         if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { search.requestPass() }
     }
 
     /// Whether tombstones may be purged now. All members must be reachable, and the membership must not be changing.
-    private func mayCollect(of replica: borrowing ReplicaState) -> Bool {
+    private func mayPurgeTombstones(of replica: borrowing ReplicaState) -> Bool {
         guard isComplete, closing == nil, transactions.isSettled, !replica.state.membership.isJoint,
             !replica.integrity.isQuarantined
         else { return false }
@@ -26,41 +26,42 @@ extension Leadership {
     /// The search runs once per leadership, and again if a tombstone could not be queued. This leader's own deletes
     /// become candidates without a search. The search proceeds slowly until it finds tombstones.
     mutating func tickTombstoneSearch(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard mayCollect(of: replica), repair == nil, tombstones.hasSpaceForSearch, turn.store.hasTimeForScans else {
+        guard mayPurgeTombstones(of: replica), repair == nil, tombstones.hasSpaceForSearch, turn.store.hasTimeForScans
+        else {
             return
         }
         guard search.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
-        let limit = replica.settings.rangeKeys * (search.expectsTombstones || replica.isCalm ? 8 : 1)
+        let limit = replica.settings.rangeKeys * (search.expectsTombstones || replica.hasNoClientLoad ? 8 : 1)
         let page = turn.store.tombstones(after: search.after, limit: limit)
         if page == nil, turn.store.isPrefetching { return }
-        for entry in page?.entries ?? [] { collectLater(entry.key, entry.version, of: replica, now: turn.now) }
+        for entry in page?.entries ?? [] { queueForPurge(entry.key, entry.version, of: replica, now: turn.now) }
         search.advance(past: page, now: turn.now)
     }
 
     /// Queries the members for the candidates that are due, and purges those that every member has. Each purge costs
     /// the members a disk sync, so small batches wait for more candidates.
-    mutating func collectTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func purgeDueTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
-        let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
+        let batch = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.tombstoneBatch / 2
         // The state must be durable first, because the next purge epoch would fence the `purge` messages that are still
         // waiting for the disk.
-        guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable,
+        guard tombstones.hasDue(batch, now: turn.now), mayPurgeTombstones(of: replica), turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else {
             return
         }
-        tombstonesAskedAt = turn.now
-        let named = transactions.namedKeys
+        tombstonesQueriedAt = turn.now
+        let named = transactions.referencedKeys
         var ready: [(Key, Version)] = []
         for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
-            guard turn.store.hasTimeInTurn, turn.store.prefetch(key, value: candidate.holders & mine == 0) else {
+            guard turn.store.hasTimeInTurn, turn.store.prefetch(key, value: candidate.holders & ownBit == 0) else {
                 tombstones.add(candidate, dueAt: turn.now + interval / 2)
                 continue
             }
             guard !proposals.isInFlight(key), turn.store.version(of: key) == .found(version) else { continue }
-            if candidate.holders & mine == 0, replica.mayPurge(key, version, store: turn.store) {
-                candidate.holders |= mine
+            if candidate.holders & ownBit == 0, replica.mayPurge(key, version, store: turn.store) {
+                candidate.holders |= ownBit
             }
             if candidate.holders == replica.electorate.everyone, !named.contains(key) {
                 ready.append((key, version))

@@ -7,21 +7,21 @@ struct TombstoneSearch: Sendable {
     private(set) var after: Key?
     private var isRunning = true
     /// When the last page was read.
-    private var pageAt: UInt64 = 0
+    private var lastPageAt: UInt64 = 0
     /// Whether the last page had tombstones, so that more are likely to follow.
-    private var isFinding = false
+    private var foundTombstones = false
     private var needsAnotherPass = false
 
-    var expectsTombstones: Bool { isFinding || needsAnotherPass }
+    var expectsTombstones: Bool { foundTombstones || needsAnotherPass }
 
     mutating func requestPass() { needsAnotherPass = true }
 
     /// Starts a requested pass if none is running. Returns whether a page should be read now.
     mutating func poll(now: UInt64, interval: UInt64) -> Bool {
-        if isRunning { return isFinding || now >= pageAt + interval }
+        if isRunning { return foundTombstones || now >= lastPageAt + interval }
         if needsAnotherPass {
             self = TombstoneSearch()
-            pageAt = now
+            lastPageAt = now
         }
         return false
     }
@@ -30,7 +30,7 @@ struct TombstoneSearch: Sendable {
     mutating func advance(past page: WalkPage?, now: UInt64) {
         after = page?.next
         isRunning = after != nil
-        pageAt = now
-        isFinding = page?.entries.isEmpty == false
+        lastPageAt = now
+        foundTombstones = page?.entries.isEmpty == false
     }
 }

@@ -24,7 +24,7 @@ extension Leadership {
         transactions.inherited = .unread(shown)
         let members = shown.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard
-            replica.electorate.meetsEveryWrite(members)
+            replica.electorate.intersectsEveryWriteQuorum(members)
                 || members | transactions.outdated == replica.electorate.everyone
         else { return }
         let newest = shown.values.compactMap { $0 }.max { $0.version < $1.version }
@@ -64,7 +64,7 @@ extension Leadership {
         for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
         guard transactions.missing.isEmpty else { return }
         if replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store) {
-            return lacksSpaceToSync = true
+            return lacksDiskSpaceForSync = true
         }
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
         let found = transactions.found

@@ -70,7 +70,7 @@ extension Leadership {
         _ expired: [(key: Key, value: Record)], _ waiting: Waiting, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        guard closing == nil, replica.quorumRefusal(isWrite: true) == nil else {
+        guard closing == nil, replica.quorumRejection(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
         // The deletes share a sync. They count as waiting operations, so they must leave capacity for other clients.
@@ -101,13 +101,13 @@ extension Leadership {
                 writes.append(KeyRecord(key: key, record: record))
                 outcomes.append(.written(version, acks: 0, required: 0, value: number))
             case .response(.notANumber(let current)):
-                return show(.notANumber(current: current), to: waiting, unchosen: unchosen, in: &turn)
+                return respondWhenConfirmed(.notANumber(current: current), to: waiting, unchosen: unchosen, in: &turn)
             case .response(let outcome): outcomes.append(outcome)
             }
         }
         let outcome = Outcome.transacted(holds, outcomes)
-        guard !writes.isEmpty else { return show(outcome, to: waiting, unchosen: unchosen, in: &turn) }
-        if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
+        guard !writes.isEmpty else { return respondWhenConfirmed(outcome, to: waiting, unchosen: unchosen, in: &turn) }
+        if let refusal = closing != nil ? .electing : replica.quorumRejection(isWrite: true) {
             return finish(waiting, .refused(refusal), in: &turn)
         }
         guard
@@ -119,8 +119,8 @@ extension Leadership {
         let expected = transaction.keys.map { key in
             // A tombstone may be purged at any time, so the key is expected to be absent. The exception is a tombstone
             // from an unchosen transaction on which this one depends.
-            let isNothing = records[key].map { $0.isTombstone && transactions.held[key] == nil } ?? true
-            return Register.Expectation(key: key, version: isNothing ? .zero : records[key]?.version ?? .zero)
+            let expectsAbsent = records[key].map { $0.isTombstone && transactions.held[key] == nil } ?? true
+            return Register.Expectation(key: key, version: expectsAbsent ? .zero : records[key]?.version ?? .zero)
         }
         begin(
             Register.Entry(expected: expected, writes: writes), outcome, operation: waiting.id, of: &replica, in: &turn)
@@ -137,10 +137,10 @@ extension Leadership {
         let first = proposals.next
         for (index, write) in entry.writes.enumerated() {
             proposals.append(
-                Proposals.Flight(
+                Proposals.Proposal(
                     key: write.key, record: write.record, acks: 0, operation: nil, number: nil,
                     bytes: write.record.value?.count ?? 0, part: .held,
-                    together: UInt16(clamping: entry.writes.count - index), sentAt: turn.now))
+                    groupSize: UInt16(clamping: entry.writes.count - index), sentAt: turn.now))
             transactions.held[write.key] = write.record
         }
         transactions.lock(entry.expected.map(\.key))
@@ -164,7 +164,7 @@ extension Leadership {
             version: Version(ballot: ballot, sequence: proposals.next), entries: transactions.open.map(\.entry))
         transactions.register = register
         proposals.append(
-            Proposals.Flight(
+            Proposals.Proposal(
                 key: .register, record: nil, acks: 0, operation: nil, number: nil, bytes: transactions.bytes,
                 sentAt: turn.now))
         replica.sendToOthers(.register(register), in: &turn)
@@ -199,7 +199,7 @@ extension Leadership {
             }
             free += transactions.unlock(open.entry.expected.map(\.key))
         }
-        if replica.sendsMarkers { sendMarkers(for: released, of: replica, in: &turn) }
+        if replica.sendsApply { sendApply(for: released, of: replica, in: &turn) }
         if transactions.open.contains(where: { !$0.isListed }) { writeRegister(of: &replica, in: &turn) }
         wake(free, of: &replica, in: &turn)
     }
@@ -212,14 +212,14 @@ extension Leadership {
         let key = proposals[sequence].key
         if transactions.held[key]?.version == record.version { transactions.held[key] = nil }
         proposals.release(sequence, now: turn.now)
-        guard replica.sendsMarkers else { return sendOut(key, record, .written, of: &replica, in: &turn) }
+        guard replica.sendsApply else { return sendOut(key, record, .written, of: &replica, in: &turn) }
         proposals.markInFlight(key, sequence)
         replica.put(key, record, replacing: turn.store.version(of: key), store: &turn.store)
     }
 
     /// Sends `apply` for these writes. A member that lacks the transaction record does not respond, and gets the writes
     /// when they are resent.
-    private func sendMarkers(
+    private func sendApply(
         for writes: [Range<UInt64>], of replica: ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         // The sync is not delayed if watchers wait for the writes. Nor is it delayed if the writes are large, because
@@ -276,8 +276,8 @@ extension Leadership {
 
     /// Whether an empty transaction record should precede a leadership transfer. Otherwise the successor would roll the
     /// finished transactions forward again, which needs too much space on a full disk and too much time on a slow link.
-    var leavesLargeRegister: Bool {
-        transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLong == true
+    var hasLargeFinishedRegister: Bool {
+        transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLarge == true
     }
 
     /// Whether the only unchosen proposal is an empty transaction record. No client waits for that record, so a slow

@@ -2,7 +2,7 @@ import KVProtocols
 
 extension Register {
     /// Whether this transaction record is so large that later messages may overtake a promise that contains it.
-    var isLong: Bool { entries.reduce(0) { $0 + $1.bytes } >= 8 << 10 }
+    var isLarge: Bool { entries.reduce(0) { $0 + $1.bytes } >= 8 << 10 }
 }
 
 extension Register.Entry {

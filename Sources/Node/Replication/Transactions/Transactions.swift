@@ -81,7 +81,7 @@ struct Transactions: Sendable {
     /// The keys of every transaction that a later leader may find in a transaction record. The tombstones of these keys
     /// must be kept, because a missing key would make a chosen transaction look as if it had never been chosen.
     /// O(keys).
-    var namedKeys: Set<Key> {
+    var referencedKeys: Set<Key> {
         var named: Set<Key> = []
         for entries in [open.map(\.entry), register?.entries ?? [], lastChosen?.entries ?? []] {
             for entry in entries { named.formUnion(entry.expected.lazy.map(\.key)) }

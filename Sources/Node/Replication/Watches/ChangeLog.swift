@@ -23,12 +23,12 @@ struct ChangeLog: Sendable {
     /// The last proposal made before the log was created. Nothing is reported until all proposals up to it are chosen,
     /// because they replaced records that can no longer be reported.
     let silentUpTo: UInt64
-    private(set) var askedAt: UInt64
+    private(set) var requestedAt: UInt64
     private var prefixes = WatchedPrefixes()
     /// The watchers' versions that have the ballot of an unknown later leader, each with the confirmation round that
     /// will show whether that leader exists.
-    private(set) var doubted: [Version: UInt64] = [:]
-    private static let maximumDoubted = 256
+    private(set) var unverifiedVersions: [Version: UInt64] = [:]
+    private static let maximumUnverifiedVersions = 256
     /// Whether the log has no watchers yet, and exists only to continue the previous leader's log if that log arrives.
     var isProvisional = false
     /// The last version of each earlier leader whose log this one continues.
@@ -43,7 +43,7 @@ struct ChangeLog: Sendable {
         floor = Version(ballot: ballot, sequence: proposed)
         self.next = next
         silentUpTo = proposed
-        askedAt = now
+        requestedAt = now
     }
 
     var isSilent: Bool { next <= silentUpTo }
@@ -51,22 +51,23 @@ struct ChangeLog: Sendable {
     /// Records a watch request for the keys with this prefix.
     mutating func watch(_ prefix: [UInt8], now: UInt64) {
         // Checking all prefixes once a second is enough.
-        if now / 1_000 != askedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
-        askedAt = now
+        if now / 1_000 != requestedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
+        requestedAt = now
         prefixes.watch(prefix, floor: floor, now: now)
     }
 
-    mutating func doubt(_ version: Version, until round: UInt64) {
-        if doubted.count >= Self.maximumDoubted { doubted = [:] }
-        doubted[version] = round
+    mutating func checkLaterLeader(_ version: Version, until round: UInt64) {
+        if unverifiedVersions.count >= Self.maximumUnverifiedVersions { unverifiedVersions = [:] }
+        unverifiedVersions[version] = round
     }
 
-    /// Removes a version from `doubted` once it has been checked, because the result is valid for one request only.
-    mutating func endDoubt(of version: Version) { doubted[version] = nil }
+    /// Removes a version from `unverifiedVersions` once it has been checked, because the result is valid for one
+    /// request only.
+    mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
     /// Appends the proposal `next`, which has been chosen. `change` is `nil` for a renewal, or if the proposal's record
     /// was already reported or replaced.
-    mutating func tell(_ change: ChosenChange?) {
+    mutating func appendChosen(_ change: ChosenChange?) {
         next += 1
         // A probe's large value would displace the changes that watchers still need.
         guard let change, change.record.version > floor, !change.key.isProbe else { return }

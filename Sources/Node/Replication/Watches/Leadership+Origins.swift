@@ -6,10 +6,10 @@ extension Leadership {
     /// Returns the origin of a write, and records the write if the key is not known yet. Must be called before the
     /// leader writes the key.
     func origin(
-        of key: Key, isClients: Bool, recent: inout RecentChanges, store: some ReplicaStore
+        of key: Key, isClientWrite: Bool, recent: inout RecentChanges, store: some ReplicaStore
     ) -> RecentRecords.Origin {
         guard !isKnown(key) else { return .written }
-        guard isClients else {
+        guard isClientWrite else {
             defer { recent.settling = nil }
             return .settled(recent.settling?.key == key ? recent.settling?.version ?? .zero : .zero)
         }
@@ -19,7 +19,7 @@ extension Leadership {
 
     /// Records the members' newest version of the key. Must be called before that version is accepted as chosen, or
     /// restamped.
-    func settles(_ key: Key, _ version: Version, recent: inout RecentChanges, store: some ReplicaStore) {
+    func recordSettling(_ key: Key, _ version: Version, recent: inout RecentChanges, store: some ReplicaStore) {
         recent.settling = (key, version)
         if version > store.version(of: key).known ?? .zero { recent.learn(version, under: ballot) }
     }

@@ -4,7 +4,7 @@ public import KVProtocols
 public enum Changes: Hashable, Sendable {
     /// Chosen changes, oldest first. They include every change with the watched prefix up to the version `upTo`, and
     /// may include changes of other keys.
-    case told([ChosenChange], upTo: Version)
+    case reported([ChosenChange], upTo: Version)
     /// Some changes can no longer be reported. The watch continues from `upTo`.
     case lost(upTo: Version)
     /// The node will be able to respond shortly.
@@ -31,7 +31,7 @@ extension Leadership {
         beginLog(now: now)
         log?.watch(prefix, now: now)
         if let version, version.ballot > ballot,
-            let response = doubt(version, beacon: replica.settings.beacon, now: now)
+            let response = checkLaterLeader(version, heartbeatInterval: replica.settings.heartbeatInterval, now: now)
         {
             return response
         }
@@ -39,7 +39,7 @@ extension Leadership {
         // its entries.
         guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
-        guard let version else { return .told([], upTo: newest) }
+        guard let version else { return .reported([], upTo: newest) }
         // No leader has reported this version: neither this one nor a later one.
         guard version <= newest else { return .lost(upTo: newest) }
         if version.ballot < ballot, log?.skips(version) == true { return .lost(upTo: newest) }
@@ -55,7 +55,7 @@ extension Leadership {
         }
         guard let (changes, areAll) = log?.changes(after: version, limit: limit) else { return .notYet }
         let upTo = areAll ? max(version, newest) : changes.last?.record.version ?? version
-        return .told((dropped ?? []) + changes, upTo: upTo)
+        return .reported((dropped ?? []) + changes, upTo: upTo)
     }
 
     /// Checks a watcher's version that has the ballot of a later leader.
@@ -64,15 +64,15 @@ extension Leadership {
     /// before the members' data directories were restored to an earlier state. The version is proven invalid once R
     /// members have confirmed this leader after the watch request.
     /// - Returns: the response for the watcher, or `nil` if the version is proven invalid.
-    private mutating func doubt(_ version: Version, beacon: UInt64, now: UInt64) -> Changes? {
-        guard now < confirmation.confirmedAt + 4 * beacon else { return .notLeading }
-        if let round = log?.doubted[version] {
+    private mutating func checkLaterLeader(_ version: Version, heartbeatInterval: UInt64, now: UInt64) -> Changes? {
+        guard now < confirmation.confirmedAt + 4 * heartbeatInterval else { return .notLeading }
+        if let round = log?.unverifiedVersions[version] {
             guard confirmation.confirmedRound >= round else { return .notYet }
-            log?.endDoubt(of: version)
+            log?.endLaterLeaderCheck(of: version)
             return nil
         }
         let round = confirmation.request()
-        log?.doubt(version, until: round)
+        log?.checkLaterLeader(version, until: round)
         return .notYet
     }
 
@@ -88,7 +88,7 @@ extension Leadership {
         let kept = recent.records.kept(after: version)
         var found: [ChosenChange] = []
         for change in changed {
-            guard !change.hasSteppedBack else { return .absent }
+            guard !change.hasDecreased else { return .absent }
             let entries: [RecentRecords.Entry]
             switch self.entries(change.key, change.versions, kept: kept, of: &replica, store: store) {
             case .found(let all): entries = all
@@ -157,7 +157,7 @@ extension Leadership {
                 var successor = later.record.version
                 if case .settled(let original) = later.origin { successor = original }
                 if record.version > successor { continue }
-                if successor.ballot != record.version.ballot, !record.says(sameAs: later.record) {
+                if successor.ballot != record.version.ballot, !record.hasContent(sameAs: later.record) {
                     guard case .written = later.origin, later.record.version.ballot.node == me else { return nil }
                 }
             }
@@ -204,13 +204,13 @@ extension Leadership {
         guard let first = log?.next else { return false }
         var start = first
         while start < proposals.firstUnchosen {
-            let end = start + UInt64(proposals[start].together)
+            let end = start + UInt64(proposals[start].groupSize)
             guard end <= proposals.firstUnchosen else { break }
             let transaction = proposals[start].part == .none ? nil : proposals[start].record?.version
             for sequence in start..<end {
-                let flight = proposals[sequence]
-                let record: Record? = flight.isSilent ? nil : flight.record
-                log?.tell(record.map { ChosenChange(key: flight.key, record: $0, transaction: transaction) })
+                let proposal = proposals[sequence]
+                let record: Record? = proposal.isSilent ? nil : proposal.record
+                log?.appendChosen(record.map { ChosenChange(key: proposal.key, record: $0, transaction: transaction) })
                 proposals.dropRecord(sequence)
             }
             start = end
@@ -220,11 +220,11 @@ extension Leadership {
 
     mutating func forgetLogIfUnwatched(now: UInt64) {
         let timeout = log?.isProvisional == true ? LogTransfer.timeout : ChangeLog.idleTimeout
-        if let askedAt = log?.askedAt, now >= askedAt + timeout { log = nil }
+        if let requestedAt = log?.requestedAt, now >= requestedAt + timeout { log = nil }
     }
 }
 
 extension Record {
     /// Whether a leader may have restamped this record as `other`.
-    fileprivate func says(sameAs other: Record) -> Bool { value == other.value && expiresAt == other.expiresAt }
+    fileprivate func hasContent(sameAs other: Record) -> Bool { value == other.value && expiresAt == other.expiresAt }
 }

@@ -41,7 +41,7 @@ struct LogTransfer: Sendable {
         func directlyFollows(_ last: Ballot, _ electorate: Electorate) -> Bool {
             var witnesses: Electorate.Set = 0
             for (node, leader) in followed where leader <= last { witnesses |= electorate.bit(of: node) }
-            return electorate.meetsEveryWrite(witnesses)
+            return electorate.intersectsEveryWriteQuorum(witnesses)
         }
     }
 

@@ -49,19 +49,19 @@ extension RecentChanges {
         var versions: [Version]
         /// Whether the key's version decreased on this node, because its record was corrupt and was replaced by another
         /// member's record. If only this node had the higher version, that version was never chosen.
-        var hasSteppedBack: Bool
+        var hasDecreased: Bool
     }
 
     /// The keys with a change after `version`, ascending. O(capacity).
     func changed(after version: Version) -> [ChangedKey] {
-        var found: [Key: (versions: Set<Version>, highest: Version, hasSteppedBack: Bool)] = [:]
+        var found: [Key: (versions: Set<Version>, highest: Version, hasDecreased: Bool)] = [:]
         for part in [older, newer] {
             for change in part {
                 let higher = [change.before, change.after].compactMap { $0 }.filter { $0 > version }
                 var entry = found[change.key] ?? ([], .zero, false)
                 // No change is recorded when a record becomes unreadable, only when it is replaced.
                 if let after = change.after, after < entry.highest || after < change.before ?? .zero {
-                    entry.hasSteppedBack = true
+                    entry.hasDecreased = true
                 }
                 guard !higher.isEmpty || found[change.key] != nil else { continue }
                 entry.versions.formUnion(higher)
@@ -70,7 +70,7 @@ extension RecentChanges {
             }
         }
         return found.sorted { $0.key < $1.key }.map { key, value in
-            ChangedKey(key: key, versions: value.versions.sorted(), hasSteppedBack: value.hasSteppedBack)
+            ChangedKey(key: key, versions: value.versions.sorted(), hasDecreased: value.hasDecreased)
         }
     }
 

@@ -11,7 +11,7 @@ struct WatchedPrefixes: Sendable {
     static let maximumBytes = 64 << 10
 
     /// The watched prefixes. For each of them, `entries` has every dropped change after its `floor`.
-    private var prefixes: [[UInt8]: (floor: Version, askedAt: UInt64)] = [:]
+    private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
@@ -25,15 +25,15 @@ struct WatchedPrefixes: Sendable {
         // A watcher of all keys would only displace the changes that other watchers need.
         guard !prefix.isEmpty else { return }
         if let index = prefixes.index(forKey: prefix) {
-            prefixes.values[index].askedAt = now
+            prefixes.values[index].requestedAt = now
         } else if prefixes.count < Self.maximumPrefixes {
             prefixes[prefix] = (max(floor, newest), now)
         }
     }
 
     mutating func forget(unwatchedSince time: UInt64) {
-        if prefixes.values.contains(where: { $0.askedAt < time }) {
-            prefixes = prefixes.filter { $0.value.askedAt >= time }
+        if prefixes.values.contains(where: { $0.requestedAt < time }) {
+            prefixes = prefixes.filter { $0.value.requestedAt >= time }
         }
     }
 
@@ -42,20 +42,20 @@ struct WatchedPrefixes: Sendable {
         guard change.record.version > newest else { return }
         newest = change.record.version
         guard prefixes.keys.contains(where: change.key.hasPrefix) else { return }
-        guard change.bytes <= Self.maximumBytes / 2 else { return lose(change) }
+        guard change.bytes <= Self.maximumBytes / 2 else { return raiseFloors(change) }
         entries.append(change)
         bytes += change.bytes
         guard entries.count > Self.maximumEntries || bytes > Self.maximumBytes else { return }
         var dropped = 0
         while entries.count - dropped > Self.maximumEntries * 3 / 4 || bytes > Self.maximumBytes * 3 / 4 {
-            lose(entries[dropped])
+            raiseFloors(entries[dropped])
             bytes -= entries[dropped].bytes
             dropped += 1
         }
         entries.removeFirst(dropped)
     }
 
-    private mutating func lose(_ change: ChosenChange) {
+    private mutating func raiseFloors(_ change: ChosenChange) {
         for prefix in prefixes.keys.filter(change.key.hasPrefix) {
             if let floor = prefixes[prefix]?.floor { prefixes[prefix]?.floor = max(floor, change.record.version) }
         }

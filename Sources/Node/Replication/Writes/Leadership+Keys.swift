@@ -48,16 +48,18 @@ extension Leadership {
     mutating func query(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard queries[key] == nil, copies[key] == nil else { return }
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: turn.now)
-        ask(key, of: &replica, in: &turn)
+        sendQuery(key, of: &replica, in: &turn)
     }
 
-    private mutating func ask(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    private mutating func sendQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
+    {
         guard let query = queries[key] else { return }
         replica.sendToOthers(.query(round: query.round, key), among: ~query.responded, in: &turn)
-        responseOwnQuery(key, of: &replica, in: &turn)
+        respondToOwnQuery(key, of: &replica, in: &turn)
     }
 
-    mutating func responseOwnQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+    mutating func respondToOwnQuery(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
+    {
         guard let query = queries[key], !query.hasOwnResponse, turn.store.prefetch(key, value: true) else { return }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
@@ -76,13 +78,14 @@ extension Leadership {
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard queries[key]?.round == round else { return }
-        if Electorate.bit(at: index) != mine { queryResponses.note(round, now: turn.now) }
+        if Electorate.bit(at: index) != ownBit { queryResponses.note(round, now: turn.now) }
         queries[key]?.responded |= Electorate.bit(at: index)
         queries[key]?.records[index] = record
         guard let query = queries[key] else { return }
         if !replica.electorate.isReadQuorum(query.responded) {
             // A leader whose own record is corrupt cannot respond, but the other members may be enough without it.
-            guard replica.electorate.meetsEveryWrite(query.responded), !turn.store.record(of: key).isDefinite else {
+            guard replica.electorate.intersectsEveryWriteQuorum(query.responded), !turn.store.record(of: key).isDefinite
+            else {
                 return
             }
         }
@@ -127,13 +130,13 @@ extension Leadership {
         _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        settles(key, best.version, recent: &replica.recent, store: turn.store)
+        recordSettling(key, best.version, recent: &replica.recent, store: turn.store)
         // This node may have a newer record that was not among the responses and is not chosen. That record must not be
         // returned.
         let isSuperseded = turn.store.version(of: key).value.map { $0 > best.version } ?? false
         let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isSuperseded
-        if !isChosen || holders & mine == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
-            lacksSpaceToSync = true
+        if !isChosen || holders & ownBit == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
+            lacksDiskSpaceForSync = true
             return postpone(key, of: &replica, now: turn.now)
         }
         if isChosen {
@@ -160,7 +163,7 @@ extension Leadership {
         _ key: Key, _ record: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        copies[key] = KeyCopy(record: record, acks: holders & ~mine, sentAt: turn.now)
+        copies[key] = KeyCopy(record: record, acks: holders & ~ownBit, sentAt: turn.now)
         if replica.storeIfNewer(key, record, store: &turn.store) {
             turn.sendWhenDurable(.copied(key, record.version), to: replica.me, replica.header)
         }
@@ -193,19 +196,19 @@ extension Leadership {
             now >= query.sentAt + timeout && !queryResponses.isQueued(query.round, now: now, timeout: timeout)
         }.keys.sorted()
         for key in due.prefix(2_048) {
-            if let query = queries[key], replica.electorate.meetsEveryWrite(query.responded) {
+            if let query = queries[key], replica.electorate.intersectsEveryWriteQuorum(query.responded) {
                 // A member cannot respond, perhaps because its record is corrupt. The other responses are enough.
                 conclude(key, query, of: &replica, in: &turn)
             } else {
                 queries[key]?.sentAt = turn.now
-                ask(key, of: &replica, in: &turn)
+                sendQuery(key, of: &replica, in: &turn)
             }
         }
-        if !copies.isEmpty { copyAgain(of: &replica, in: &turn) }
+        if !copies.isEmpty { resendCopies(of: &replica, in: &turn) }
     }
 
-    private mutating func copyAgain(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        var round = ResendRound(peers, among: replica.reachable & ~mine, now: turn.now)
+    private mutating func resendCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
+        var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
         for key in copies.keys.sorted() {
             guard round.open != 0 else { break }
             guard let copy = copies[key], case let bytes = copy.record.value?.count ?? 0,
@@ -216,6 +219,6 @@ extension Leadership {
             replica.sendToOthers(.copy(key, copy.record), among: missing, in: &turn)
             round.spend(bytes, on: missing)
         }
-        round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
+        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
     }
 }

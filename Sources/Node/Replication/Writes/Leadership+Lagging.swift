@@ -12,34 +12,34 @@ struct LocalDiskWait: Sendable {
 /// other members. The state machine never bases a decision on it.
 extension Leadership {
     /// The members that are in sync and have no overdue acknowledgement of a chosen proposal.
-    func keepingUp(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
-        let owing = owing(everyone: everyone, timeout: timeout)
-        return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~owing
+    func upToDateMembers(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
+        let overdueMembers = overdueMembers(everyone: everyone, timeout: timeout)
+        return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~overdueMembers
     }
 
     /// The members that have not acknowledged a chosen proposal and are not responding. This node counts as not
     /// responding once its disk has been busy for `timeout` milliseconds.
-    private func owing(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
-        var silent: Electorate.Set = ownDisk.waited >= timeout ? mine : 0
+    private func overdueMembers(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
+        var silent: Electorate.Set = localDiskWait.waited >= timeout ? ownBit : 0
         for index in peers.indices where peers[index].resendWindow.isSilent { silent |= Electorate.bit(at: index) }
         silent &= everyone
-        var owing: Electorate.Set = 0
+        var overdueMembers: Electorate.Set = 0
         for sequence in proposals.retained where proposals.isChosen(sequence) {
-            guard owing != silent else { break }
-            owing |= silent & ~proposals.acks(of: sequence)
+            guard overdueMembers != silent else { break }
+            overdueMembers |= silent & ~proposals.acks(of: sequence)
         }
-        return owing
+        return overdueMembers
     }
 
     /// Records how long the same proposal has been the oldest one that is not durable on this node. The leader resends
     /// nothing to itself, so resends cannot reveal that its own disk is slow. O(1) per proposal.
-    mutating func watchOwnDisk(now: UInt64) {
-        var sequence = max(proposals.retained.lowerBound, ownDisk.sequence)
-        while sequence < proposals.next, proposals.acks(of: sequence) & mine != 0 { sequence += 1 }
-        if sequence != ownDisk.sequence || sequence == proposals.next {
-            ownDisk.since = now
-            ownDisk.sequence = sequence
+    mutating func measureLocalDiskWait(now: UInt64) {
+        var sequence = max(proposals.retained.lowerBound, localDiskWait.sequence)
+        while sequence < proposals.next, proposals.acks(of: sequence) & ownBit != 0 { sequence += 1 }
+        if sequence != localDiskWait.sequence || sequence == proposals.next {
+            localDiskWait.since = now
+            localDiskWait.sequence = sequence
         }
-        ownDisk.waited = now - ownDisk.since
+        localDiskWait.waited = now - localDiskWait.since
     }
 }

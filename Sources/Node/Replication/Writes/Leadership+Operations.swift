@@ -33,7 +33,7 @@ extension Leadership {
         if closing != nil { return .electing }
         // Until it knows every key, a leader needs a write quorum for reads too, to prove that their records are
         // committed.
-        if let refusal = replica.quorumRefusal(isWrite: operation.isWrite || !isComplete) { return refusal }
+        if let refusal = replica.quorumRejection(isWrite: operation.isWrite || !isComplete) { return refusal }
         return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
 
@@ -79,7 +79,7 @@ extension Leadership {
     ) {
         switch decision {
         case .write(let value, let expiresAt, let number):
-            if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
+            if let refusal = closing != nil ? .electing : replica.quorumRejection(isWrite: true) {
                 return finish(waiting, .refused(refusal), in: &turn)
             }
             guard !replica.lacksSpace(for: key, value: value) else {
@@ -92,15 +92,16 @@ extension Leadership {
             if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.
             let isUnchosen = proposals.isUncommitted(key) || transactions.held[key] != nil
-            show(outcome, to: waiting, unchosen: isUnchosen ? key : nil, in: &turn)
+            respondWhenConfirmed(outcome, to: waiting, unchosen: isUnchosen ? key : nil, in: &turn)
         }
     }
 
     /// Responds to an operation that only reveals values. The response waits for a confirmation, and until those values
     /// are chosen.
     /// - Parameter unchosen: a key whose value is not chosen yet.
-    mutating func show(_ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>)
-    {
+    mutating func respondWhenConfirmed(
+        _ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>
+    ) {
         var waiting = waiting
         if waiting.round == nil { waiting.round = confirmation.request() }
         guard isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
@@ -118,7 +119,7 @@ extension Leadership {
         in turn: inout Turn<some ReplicaStore>
     ) -> Bool {
         guard let current, !current.isTombstone, !current.isLive(at: waiting.wall) else { return false }
-        if closing != nil || replica.quorumRefusal(isWrite: true) != nil {
+        if closing != nil || replica.quorumRejection(isWrite: true) != nil {
             finish(waiting, .refused(.electing), in: &turn)
         } else {
             waiters.park(waiting, on: key)

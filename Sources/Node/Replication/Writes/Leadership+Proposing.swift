@@ -8,11 +8,11 @@ extension Leadership {
         of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         let sequence = proposals.next
-        let origin = origin(of: key, isClients: operation != nil, recent: &replica.recent, store: turn.store)
+        let origin = origin(of: key, isClientWrite: operation != nil, recent: &replica.recent, store: turn.store)
         let record = Record(
             key: key, version: Version(ballot: ballot, sequence: sequence), value: value, expiresAt: expiresAt)
         proposals.append(
-            Proposals.Flight(
+            Proposals.Proposal(
                 key: key, record: record, acks: 0, operation: operation, number: number, bytes: value?.count ?? 0,
                 sentAt: turn.now))
         sendOut(key, record, origin, of: &replica, in: &turn)
@@ -56,7 +56,7 @@ extension Leadership {
     private mutating func chosen(
         _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        let flight = proposals[sequence]
+        let proposal = proposals[sequence]
         let version = Version(ballot: ballot, sequence: sequence)
         proposals.choose(sequence)
         if !expirations.isEmpty, let expiration = expirations.removeValue(forKey: sequence) {
@@ -65,28 +65,28 @@ extension Leadership {
         if log == nil {
             proposals.dropRecord(sequence)
         } else if logChosenChanges() {
-            turn.output.hasNews = true
+            turn.output.hasWatchEvents = true
         }
-        if flight.key.isRegister {
-            registerChosen(acks: flight.acks, of: &replica, in: &turn)
+        if proposal.key.isRegister {
+            registerChosen(acks: proposal.acks, of: &replica, in: &turn)
             return releaseReads(in: &turn)
         }
-        if let id = flight.operation {
+        if let id = proposal.operation {
             let electorate = replica.electorate
             turn.respond(
                 id,
                 .written(
-                    version, acks: electorate.count(flight.acks), required: electorate.writeQuorum,
-                    value: flight.number))
+                    version, acks: electorate.count(proposal.acks), required: electorate.writeQuorum,
+                    value: proposal.number))
         }
-        if let record = flight.record, record.isTombstone {
-            collectLater(flight.key, version, of: replica, now: turn.now)
+        if let record = proposal.record, record.isTombstone {
+            queueForPurge(proposal.key, version, of: replica, now: turn.now)
         }
-        if flight.part != .none { written(version.sequence, of: &replica, in: &turn) }
+        if proposal.part != .none { written(version.sequence, of: &replica, in: &turn) }
         // One leader's proposals are ordered, so once a key's newest proposal is chosen, the earlier ones are settled
         // too. Each client still gets its response only when its own proposal has a quorum.
-        if proposals.settle(flight.key, chosen: sequence) {
-            becameKnown(flight.key, of: &replica, in: &turn)
+        if proposals.settle(proposal.key, chosen: sequence) {
+            becameKnown(proposal.key, of: &replica, in: &turn)
         }
         releaseReads(in: &turn)
     }
@@ -100,9 +100,9 @@ extension Leadership {
         let recently: UInt64 = now - min(now, replica.settings.retransmit)
         // A transaction is reported to watchers once all its writes are chosen, so its first writes are retained until
         // then.
-        let told = log?.next ?? .max
+        let logPosition = log?.next ?? .max
         while let (key, missing) = proposals.trim(
-            before: told, everyone: everyone, maximumTail: tail, recently: recently)
+            before: logPosition, everyone: everyone, maximumTail: tail, recently: recently)
         {
             if key.isRegister { transactions.outdated |= missing } else { markMayLack(key, of: missing) }
         }
@@ -111,46 +111,46 @@ extension Leadership {
     /// Resends unacknowledged proposals to the reachable members, a bounded number per tick.
     mutating func resendProposals(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !proposals.retained.isEmpty else { return }
-        var round = ResendRound(peers, among: replica.reachable & ~mine, now: turn.now)
+        var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
         var last: [Key: UInt64]?
         for sequence in proposals.retained {
             guard round.open != 0, !isDrained else { break }
-            let flight = proposals[sequence]
-            guard flight.part != .held else { continue }
-            guard turn.now >= flight.sentAt + replica.settings.resendTimeout(bytes: flight.bytes) else { continue }
-            var missing = round.open & ~flight.acks
+            let proposal = proposals[sequence]
+            guard proposal.part != .held else { continue }
+            guard turn.now >= proposal.sentAt + replica.settings.resendTimeout(bytes: proposal.bytes) else { continue }
+            var missing = round.open & ~proposal.acks
             for index in peers.indices
             where peers[index].votes.isQueued(sequence, now: turn.now, timeout: replica.settings.retransmit) {
                 missing &= ~Electorate.bit(at: index)
             }
             guard missing != 0 else { continue }
-            if flight.key.isRegister {
+            if proposal.key.isRegister {
                 proposals.markResent(sequence, now: turn.now)
                 if let register = transactions.register {
                     replica.sendToOthers(.register(register), among: missing, in: &turn)
-                    round.spend(flight.bytes, on: missing)
+                    round.spend(proposal.bytes, on: missing)
                 }
                 continue
             }
             if last == nil { last = proposals.lastOfEachKey }
-            if let newer = last?[flight.key], newer > sequence {
+            if let newer = last?[proposal.key], newer > sequence {
                 inherit(sequence, from: newer, of: &replica, in: &turn)
                 continue
             }
             proposals.markResent(sequence, now: turn.now)
             let version = Version(ballot: ballot, sequence: sequence)
-            if let record = flight.record ?? turn.store.record(of: flight.key).value, record.version == version {
-                replica.sendToOthers(.accept(flight.key, record), among: missing, in: &turn)
+            if let record = proposal.record ?? turn.store.record(of: proposal.key).value, record.version == version {
+                replica.sendToOthers(.accept(proposal.key, record), among: missing, in: &turn)
                 round.spend(record.value?.count ?? 0, on: missing)
             } else {
                 // Either a newer record, with its own proposal, has replaced this one, or this one is unreadable.
-                if turn.store.version(of: flight.key).value.map({ $0 <= version }) ?? true {
-                    markMayLack(flight.key, of: replica.electorate.everyone & ~flight.acks)
+                if turn.store.version(of: proposal.key).value.map({ $0 <= version }) ?? true {
+                    markMayLack(proposal.key, of: replica.electorate.everyone & ~proposal.acks)
                 }
                 proposals.acknowledge(sequence, by: replica.electorate.everyone)
             }
         }
-        round.end(&peers, now: turn.now, shortest: replica.settings.retransmit)
+        round.end(&peers, now: turn.now, minimumInterval: replica.settings.retransmit)
     }
 
     /// Counts the votes for a key's newer proposal as votes for its older proposal.

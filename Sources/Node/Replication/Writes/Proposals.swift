@@ -6,7 +6,7 @@ import KVProtocols
 /// sequence. Unless stated otherwise, a sequence number passed to a method must be in `retained`.
 struct Proposals: Sendable {
     /// A record proposed under this ballot, kept until every member has it.
-    struct Flight: Sendable {
+    struct Proposal: Sendable {
         let key: Key
         /// The proposed record. It is freed once it is chosen and reported to any watchers. From then on, it is read
         /// from the store.
@@ -21,7 +21,7 @@ struct Proposals: Sendable {
         var part = Part.none
         /// The number of proposals, starting with this one, that are reported to watchers together because they belong
         /// to one transaction.
-        var together: UInt16 = 1
+        var groupSize: UInt16 = 1
         var isChosen = false
         /// Whether this is a renewal, which is left out of the change log.
         var isSilent: Bool = false
@@ -36,10 +36,10 @@ struct Proposals: Sendable {
         case released
     }
 
-    /// The proposals. `flights[i]` has the sequence number `firstSequence + i`.
-    private var flights: [Flight] = []
+    /// The proposals. `entries[i]` has the sequence number `firstSequence + i`.
+    private var entries: [Proposal] = []
     private var firstSequence: UInt64 = 1
-    /// The number of trimmed entries at the front of `flights`. They are removed in batches.
+    /// The number of trimmed entries at the front of `entries`. They are removed in batches.
     private var head = 0
     /// For each key, the newest proposal that was sent, until that proposal is chosen.
     private var newest: [Key: UInt64] = [:]
@@ -48,20 +48,20 @@ struct Proposals: Sendable {
     private(set) var firstUnchosen: UInt64 = 1
 
     /// The sequence number of the next proposal.
-    var next: UInt64 { firstSequence + UInt64(flights.count) }
+    var next: UInt64 { firstSequence + UInt64(entries.count) }
 
     /// The proposals that have not been trimmed.
     var retained: Range<UInt64> { firstSequence + UInt64(head)..<next }
 
-    subscript(sequence: UInt64) -> Flight { flights[position(sequence)] }
+    subscript(sequence: UInt64) -> Proposal { entries[position(sequence)] }
 
     private func position(_ sequence: UInt64) -> Int { Int(sequence - firstSequence) }
 
-    func isChosen(_ sequence: UInt64) -> Bool { flights[position(sequence)].isChosen }
+    func isChosen(_ sequence: UInt64) -> Bool { entries[position(sequence)].isChosen }
 
-    mutating func silenceLast() { flights[flights.count - 1].isSilent = true }
+    mutating func silenceLast() { entries[entries.count - 1].isSilent = true }
 
-    func acks(of sequence: UInt64) -> Electorate.Set { flights[position(sequence)].acks }
+    func acks(of sequence: UInt64) -> Electorate.Set { entries[position(sequence)].acks }
 
     /// The key's newest sent proposal, or `nil` if that proposal is chosen.
     func newestInFlight(_ key: Key) -> UInt64? { newest[key] }
@@ -70,21 +70,21 @@ struct Proposals: Sendable {
 
     /// Whether a failover could still undo the key's newest sent proposal. A failover cannot undo a write of a chosen
     /// transaction.
-    func isUncommitted(_ key: Key) -> Bool { newest[key].map { flights[position($0)].part != .released } ?? false }
+    func isUncommitted(_ key: Key) -> Bool { newest[key].map { entries[position($0)].part != .released } ?? false }
 
     /// The last retained proposal of each key, excluding held writes. O(retained).
     var lastOfEachKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
-        for position in head..<flights.count where flights[position].part != .held {
-            last[flights[position].key] = firstSequence + UInt64(position)
+        for position in head..<entries.count where entries[position].part != .held {
+            last[entries[position].key] = firstSequence + UInt64(position)
         }
         return last
     }
 
     // MARK: - Sending
 
-    mutating func append(_ flight: consuming Flight) {
-        flights.append(flight)
+    mutating func append(_ proposal: consuming Proposal) {
+        entries.append(proposal)
         unchosen += 1
     }
 
@@ -93,14 +93,14 @@ struct Proposals: Sendable {
 
     /// Allows a held write to be sent, because its transaction is chosen.
     mutating func release(_ sequence: UInt64, now: UInt64) {
-        flights[position(sequence)].part = .released
-        flights[position(sequence)].sentAt = now
+        entries[position(sequence)].part = .released
+        entries[position(sequence)].sentAt = now
     }
 
-    mutating func markResent(_ sequence: UInt64, now: UInt64) { flights[position(sequence)].sentAt = now }
+    mutating func markResent(_ sequence: UInt64, now: UInt64) { entries[position(sequence)].sentAt = now }
 
     mutating func resendSoon() {
-        for position in head..<flights.count { flights[position].sentAt = 0 }
+        for position in head..<entries.count { entries[position].sentAt = 0 }
     }
 
     // MARK: - Choosing
@@ -111,15 +111,15 @@ struct Proposals: Sendable {
     mutating func acknowledge(_ sequence: UInt64, by members: Electorate.Set) -> Electorate.Set? {
         guard sequence >= firstSequence, sequence < next else { return nil }
         let position = position(sequence)
-        let acks = flights[position].acks | members
-        guard acks != flights[position].acks else { return nil }
-        flights[position].acks = acks
+        let acks = entries[position].acks | members
+        guard acks != entries[position].acks else { return nil }
+        entries[position].acks = acks
         return acks
     }
 
     /// Marks a proposal as chosen. Must be called only once for each proposal.
     mutating func choose(_ sequence: UInt64) {
-        flights[position(sequence)].isChosen = true
+        entries[position(sequence)].isChosen = true
         unchosen -= 1
         while firstUnchosen < next, isChosen(firstUnchosen) { firstUnchosen += 1 }
     }
@@ -132,15 +132,15 @@ struct Proposals: Sendable {
     }
 
     /// Frees the record of a chosen proposal.
-    mutating func dropRecord(_ sequence: UInt64) { flights[position(sequence)].record = nil }
+    mutating func dropRecord(_ sequence: UInt64) { entries[position(sequence)].record = nil }
 
     /// Detaches these operations from their unchosen proposals, and returns the operations that it found.
     mutating func abandon(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
         var abandoned: [(id: UInt64, acks: Electorate.Set)] = []
-        for position in position(firstUnchosen)..<flights.count {
-            guard let id = flights[position].operation, !flights[position].isChosen, ids.contains(id) else { continue }
-            flights[position].operation = nil
-            abandoned.append((id, flights[position].acks))
+        for position in position(firstUnchosen)..<entries.count {
+            guard let id = entries[position].operation, !entries[position].isChosen, ids.contains(id) else { continue }
+            entries[position].operation = nil
+            abandoned.append((id, entries[position].acks))
         }
         return abandoned
     }
@@ -155,15 +155,15 @@ struct Proposals: Sendable {
     mutating func trim(
         before limit: UInt64, everyone: Electorate.Set, maximumTail: Int, recently: UInt64 = .max
     ) -> (key: Key, missing: Electorate.Set)? {
-        while head < flights.count, flights[head].isChosen, firstSequence + UInt64(head) < limit {
-            let missing = everyone & ~flights[head].acks
-            let tail: Int = flights[head].sentAt > recently ? 16 * maximumTail : maximumTail
-            guard missing == 0 || flights.count - head > tail else { break }
+        while head < entries.count, entries[head].isChosen, firstSequence + UInt64(head) < limit {
+            let missing = everyone & ~entries[head].acks
+            let tail: Int = entries[head].sentAt > recently ? 16 * maximumTail : maximumTail
+            guard missing == 0 || entries.count - head > tail else { break }
             head += 1
-            if missing != 0 { return (flights[head - 1].key, missing) }
+            if missing != 0 { return (entries[head - 1].key, missing) }
         }
-        if head >= 256, head * 2 >= flights.count {
-            flights.removeFirst(head)
+        if head >= 256, head * 2 >= entries.count {
+            entries.removeFirst(head)
             firstSequence += UInt64(head)
             head = 0
         }
@@ -176,23 +176,24 @@ struct Proposals: Sendable {
         guard firstSequence + UInt64(head) <= firstUnchosen, firstUnchosen <= next else {
             return ["the first unchosen proposal \(firstUnchosen) is out of range"]
         }
-        if head == flights.count, unchosen == 0, newest.isEmpty { return [] }
+        if head == entries.count, unchosen == 0, newest.isEmpty { return [] }
         var check = Invariants()
         var (open, inFlight) = (0, 0)
         for sequence in max(firstSequence, firstUnchosen - 1)..<next {
-            let flight = self[sequence]
+            let proposal = self[sequence]
             check.require(
-                flight.isChosen == electorate.isWriteQuorum(flight.acks),
-                else: "proposal \(sequence) \(flight.isChosen ? "is chosen without" : "is unchosen despite") a quorum")
+                proposal.isChosen == electorate.isWriteQuorum(proposal.acks),
+                else: "proposal \(sequence) \(proposal.isChosen ? "is chosen without" : "is unchosen despite") a quorum"
+            )
             check.require(
-                sequence > firstUnchosen || flight.isChosen == (sequence < firstUnchosen),
+                sequence > firstUnchosen || proposal.isChosen == (sequence < firstUnchosen),
                 else: "proposal \(firstUnchosen) is not the first unchosen proposal")
-            check.require(flight.part != .held || flight.acks == 0, else: "held write \(sequence) is acknowledged")
-            guard !flight.isChosen else { continue }
+            check.require(proposal.part != .held || proposal.acks == 0, else: "held write \(sequence) is acknowledged")
+            guard !proposal.isChosen else { continue }
             open += 1
-            guard !flight.key.isRegister else { continue }
-            check.require(flight.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
-            guard flight.part != .held, let newest = newest[flight.key] else { continue }
+            guard !proposal.key.isRegister else { continue }
+            check.require(proposal.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
+            guard proposal.part != .held, let newest = newest[proposal.key] else { continue }
             check.require(sequence <= newest, else: "proposal \(sequence) is newer than its key's newest proposal")
             if sequence == newest { inFlight += 1 }
         }

@@ -6,14 +6,14 @@
 /// other members need. After a round without any response, the window drops to its minimum and the interval doubles.
 /// Responses double the window, as after a TCP timeout (RFC 5681).
 struct ResendWindow: Hashable, Sendable {
-    static let largestWindow = 256
-    private static let smallestWindow = 4
+    static let maximumWindow = 256
+    private static let minimumWindow = 4
     /// The limit for the total size of the values in one round; a single larger value is still sent.
-    private static let largestBytes = 4 << 20
+    private static let maximumBytes = 4 << 20
     /// The longest interval, as a multiple of the shortest.
-    private static let longest: UInt64 = 8
+    private static let maximumIntervalFactor: UInt64 = 8
 
-    private var window = ResendWindow.largestWindow
+    private var window = ResendWindow.maximumWindow
     private var interval: UInt64 = 0
     private var nextAt: UInt64 = 0
     private var hasResponded = true
@@ -42,28 +42,28 @@ struct ResendWindow: Hashable, Sendable {
     mutating func responded() { hasResponded = true }
 
     /// Whether two rounds of resends have had no response.
-    var isSilent: Bool { !hasResponded && window == ResendWindow.smallestWindow }
+    var isSilent: Bool { !hasResponded && window == ResendWindow.minimumWindow }
 
     /// How much may be resent now.
     func allowance(now: UInt64) -> Allowance {
         guard hasResponded || now >= nextAt else { return Allowance(messages: 0, bytes: 0) }
-        return Allowance(messages: hasResponded ? grown : window, bytes: ResendWindow.largestBytes)
+        return Allowance(messages: hasResponded ? grown : window, bytes: ResendWindow.maximumBytes)
     }
 
     /// Ends a round in which something was resent.
-    mutating func ended(now: UInt64, shortest: UInt64) {
+    mutating func ended(now: UInt64, minimumInterval: UInt64) {
         if hasResponded {
             window = grown
-            interval = shortest
+            interval = minimumInterval
         } else {
-            window = ResendWindow.smallestWindow
-            interval = min(max(interval, shortest) * 2, shortest * ResendWindow.longest)
+            window = ResendWindow.minimumWindow
+            interval = min(max(interval, minimumInterval) * 2, minimumInterval * ResendWindow.maximumIntervalFactor)
         }
         hasResponded = false
         nextAt = now + interval
     }
 
-    private var grown: Int { min(window * 2, ResendWindow.largestWindow) }
+    private var grown: Int { min(window * 2, ResendWindow.maximumWindow) }
 }
 
 /// One round of resending, to several members together.
@@ -89,9 +89,9 @@ struct ResendRound {
         }
     }
 
-    func end(_ peers: inout [PeerProgress], now: UInt64, shortest: UInt64) {
+    func end(_ peers: inout [PeerProgress], now: UInt64, minimumInterval: UInt64) {
         for index in allowances.indices where allowances[index].isUsed {
-            peers[index].resendWindow.ended(now: now, shortest: shortest)
+            peers[index].resendWindow.ended(now: now, minimumInterval: minimumInterval)
         }
     }
 }

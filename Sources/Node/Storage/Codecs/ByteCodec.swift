@@ -11,7 +11,7 @@ struct ByteReader {
     }
 
     var isAtEnd: Bool { offset == bytes.count }
-    var left: Int { bytes.count - offset }
+    var remainingBytes: Int { bytes.count - offset }
 
     mutating func integer<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) -> Number? {
         let width = MemoryLayout<Number>.size

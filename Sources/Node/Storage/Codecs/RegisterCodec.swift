@@ -6,7 +6,7 @@ import KVProtocols
 enum RegisterCodec {
     private static let format: UInt8 = 1
     /// The length of the shortest expectation, and of the shortest write.
-    private static let shortest = 23
+    private static let minimumElementBytes = 23
 
     static func encode(_ register: Register) -> [UInt8] {
         FixedWriter.bytes(length(of: register)) { put(register, into: &$0) }
@@ -51,7 +51,8 @@ enum RegisterCodec {
     }
 
     private static func entry(_ reader: inout ByteReader) -> Register.Entry? {
-        guard let expected = list(&reader, of: shortest, expectation), let writes = list(&reader, of: shortest, write)
+        guard let expected = list(&reader, of: minimumElementBytes, expectation),
+            let writes = list(&reader, of: minimumElementBytes, write)
         else { return nil }
         return Register.Entry(expected: expected, writes: writes)
     }
@@ -75,7 +76,7 @@ enum RegisterCodec {
     private static func list<Element>(
         _ reader: inout ByteReader, of length: Int, _ element: (inout ByteReader) -> Element?
     ) -> [Element]? {
-        guard let count = reader.integer(UInt32.self), Int(count) <= reader.left / length else { return nil }
+        guard let count = reader.integer(UInt32.self), Int(count) <= reader.remainingBytes / length else { return nil }
         var elements: [Element] = []
         elements.reserveCapacity(Int(count))
         for _ in 0..<count {

@@ -79,7 +79,7 @@ package final class BackendChanger: Sendable {
         settings: Settings
     ) {
         backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.isIdle) {
-            directory.currentMark.level
+            directory.currentMarker.level
         }
         self.directory = directory
         self.settings = settings
@@ -140,7 +140,7 @@ package final class BackendChanger: Sendable {
             if backend.capabilities.durable || !isCompaction {
                 let space = try SpaceCheck(
                     directory: directory, reserveBytes: settings.reserveBytes, isCompaction: isCompaction)
-                if !directory.currentMark.isStaged { try move(to: target, space, percents: 0..<50) }
+                if !directory.currentMarker.isStaged { try move(to: target, space, percents: 0..<50) }
                 try move(to: target, space, percents: 50..<100)
             }
             let after = try backend.statistics().bytesOnDisk
@@ -252,7 +252,7 @@ package final class BackendChanger: Sendable {
         guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
-        try directory.requireSpace(forCopyIn: path, of: target.files, replacing: current.files)
+        try directory.requireNoNameConflicts(forCopyIn: path, of: target.files, replacing: current.files)
         return true
     }
 
@@ -271,7 +271,7 @@ package final class BackendChanger: Sendable {
             state.look { $0.change?.percent = percents.lowerBound + Int(share * Double(percents.count - 1)) }
             if stage == .copied {
                 try backend.reopenCopy { () throws(StorageError) in
-                    try target.open(directory.moveCopyToSparePlace(target.files))
+                    try target.open(directory.moveCopyToUnusedLocation(target.files))
                 }
             } else if stage == .verified {
                 if let previous = try switchOver(to: target, space) { return previous }
@@ -282,13 +282,13 @@ package final class BackendChanger: Sendable {
     }
 
     private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
-        if !directory.currentMark.isStaged {
+        if !directory.currentMarker.isStaged {
             // The second copy will be as large as the first, and can use the space that the original frees.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
             try space.require(size - min(size, backend.statistics().bytesOnDisk))
         }
         return try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
-            try directory.switchPlace(toBackend: target.type)
+            try directory.switchLocation(toBackend: target.type)
         }
     }
 

@@ -4,10 +4,10 @@ import Synchronization
 /// A backend that can be replaced by a copy of itself while it is in use. Reads never wait for the copy. Write batches
 /// alternate with the steps of the copy.
 ///
-/// `@unchecked Sendable`: `writing` is accessed only inside `inTurn`.
+/// `@unchecked Sendable`: `writing` is accessed only inside `exclusively`.
 package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// A backend, and the number of calls that are reading it.
-    private final class Served: Sendable {
+    private final class ActiveBackend: Sendable {
         let backend: any StorageBackend
         let capabilities: BackendCapabilities
         let readers = Atomic(0)
@@ -31,13 +31,13 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         var permittedLevel = 0
     }
 
-    private let served: Mutex<Served>
+    private let served: Mutex<ActiveBackend>
     private let level: @Sendable () -> Int
     private let turns = Monitor((next: 0, current: 0))
     /// Whether batches must wait, because the copy is closed and its list of missed changes is full.
     private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
-    private let gains = Atomic(false)
+    private let cachedGainsFromMigration = Atomic(false)
     private var writing: Writing
 
     /// - Parameters:
@@ -48,7 +48,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
         var capabilities = backend.capabilities
         if changesType { capabilities.atomicBatches = false }
-        served = Mutex(Served(backend, capabilities: capabilities))
+        served = Mutex(ActiveBackend(backend, capabilities: capabilities))
         writing = Writing(isBetweenFlushes: isIdle)
         self.level = level
     }
@@ -68,7 +68,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     /// Runs `body` exclusively, with callers served in order of arrival. With a mutex, the copy could starve the
     /// flusher.
-    private func inTurn<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+    private func exclusively<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         let ticket = turns.look { turns in
             defer { turns.next += 1 }
             return turns.next
@@ -100,20 +100,21 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     package func statistics() throws(StorageError) -> BackendStatistics {
         try reading { backend throws(StorageError) in
-            gains.store((backend as? any UpgradableBackend)?.gainsFromMigration == true, ordering: .relaxed)
+            cachedGainsFromMigration.store(
+                (backend as? any UpgradableBackend)?.gainsFromMigration == true, ordering: .relaxed)
             return try backend.statistics()
         }
     }
 
     /// The value of `UpgradableBackend.gainsFromMigration` at the last call of `statistics`. It is cached so that
     /// heartbeats need no disk read.
-    package var gainsFromMigration: Bool { gains.load(ordering: .relaxed) }
+    package var gainsFromMigration: Bool { cachedGainsFromMigration.load(ordering: .relaxed) }
 
     /// Applies the batch to the backend and to any copy in progress. A failure in the copy aborts the copy, but does
     /// not fail the batch.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         isPaused.wait { $0 ? nil : () }
-        try inTurn { () throws(StorageError) in
+        try exclusively { () throws(StorageError) in
             if let poison = writing.poison { throw poison }
             writing.isBetweenFlushes = false
             do throws(StorageError) {
@@ -128,7 +129,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
             if case .metadata(.node, StorageCheckpoint.name, _)? = batch.last { writing.isBetweenFlushes = true }
             guard writing.copyFailure == nil else { return }
             do throws(StorageError) { try writing.copy?.repeatInTarget(batch) } catch { writing.copyFailure = error }
-            if writing.copy?.isOverwhelmed == true { isPaused.update { $0 = true } }
+            if writing.copy?.mustPauseBatches == true { isPaused.update { $0 = true } }
         }
     }
 
@@ -162,7 +163,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// Begins a copy, which must end with `switchToCopy` or `dropCopy`.
     func beginCopy(to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) throws(StorageError) {
         let copy = LiveCopy(from: current, to: target, partitions: partitions, limits: limits)
-        try inTurn { (writing.copy, writing.copyFailure) = (copy, nil) }
+        try exclusively { (writing.copy, writing.copyFailure) = (copy, nil) }
     }
 
     /// Closes the copy and continues with the result of `open`. Batches are still applied to the backend while the copy
@@ -182,7 +183,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// Runs `body` while no batch is being applied.
     /// - Throws: the error that aborted the copy, if any.
     func withCopy<Value>(_ body: (LiveCopy) throws(StorageError) -> Value) throws(StorageError) -> Value {
-        try inTurn { () throws(StorageError) in
+        try exclusively { () throws(StorageError) in
             if let failure = writing.copyFailure { throw failure }
             guard let copy = writing.copy else { throw StorageError(.closed, "no copy is in progress") }
             do throws(StorageError) {
@@ -201,7 +202,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     func switchToCopy(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {
-        let previous = try withCopy { copy throws(StorageError) -> Served? in
+        let previous = try withCopy { copy throws(StorageError) -> ActiveBackend? in
             guard writing.isBetweenFlushes else { return nil }
             guard try copy.finish(nodeNames: nodeNames(current)) else { return nil }
             do throws(StorageError) {
@@ -211,7 +212,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
                 throw error
             }
             (writing.copy, writing.permittedLevel) = (nil, 0)
-            let next = Served(copy.target, capabilities: copy.target.capabilities)
+            let next = ActiveBackend(copy.target, capabilities: copy.target.capabilities)
             return served.locked { served in
                 defer { served = next }
                 return served
@@ -227,7 +228,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     ///   it.
     func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
         defer { isPaused.update { $0 = false } }
-        return try inTurn {
+        return try exclusively {
             let copy = writing.copy.take()
             return (copy?.stage == .closed ? nil : copy?.target, writing.poison != nil)
         }

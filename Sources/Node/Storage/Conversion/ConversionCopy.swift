@@ -37,7 +37,7 @@ struct ConversionCopy {
     /// progress record never claims more than was copied, because it is applied in a separate, later batch if batches
     /// are not atomic.
     mutating func records() throws(StorageError) {
-        var (partition, after) = try noted()
+        var (partition, after) = try savedProgress()
         summary.wasResumed = partition > 0 || after != nil
         while partition < partitions {
             let isWhole = after == nil
@@ -121,19 +121,19 @@ struct ConversionCopy {
                 report(StorageConversion.Progress(stage: .comparing, records: compared, total: total))
             }
             guard try found == wantedDigest(of: partition) else {
-                throw ConversionCopy.different("for partition \(partition)")
+                throw ConversionCopy.mismatchError("for partition \(partition)")
             }
         }
         for case .metadata(let scope, let name, let bytes) in written {
             guard try new.metadata(scope, name) == bytes else {
-                throw ConversionCopy.different("as metadata '\(name)'")
+                throw ConversionCopy.mismatchError("as metadata '\(name)'")
             }
         }
         summary.records = max(summary.records, compared)
         try new.apply([.metadata(.node, progressName, nil)])
     }
 
-    private static func different(_ what: String) -> StorageError {
+    private static func mismatchError(_ what: String) -> StorageError {
         StorageError(
             .damaged,
             """
@@ -163,7 +163,7 @@ struct ConversionCopy {
         try new.apply([note])
     }
 
-    private func noted() throws(StorageError) -> (partition: Int, after: Key?) {
+    private func savedProgress() throws(StorageError) -> (partition: Int, after: Key?) {
         guard let bytes = try new.metadata(.node, progressName) else { return (0, nil) }
         guard bytes.count >= 4 else {
             throw StorageError(.damaged, "the conversion's progress record is unreadable")
@@ -178,7 +178,7 @@ struct RecordPages {
     private let backend: any StorageBackend
     private let limits: FlushJob.Limits
     private var request: ScanRequest
-    private var isOver = false
+    private var isFinished = false
 
     init(_ backend: any StorageBackend, _ partition: PartitionID, after: Key?, limits: FlushJob.Limits) {
         self.backend = backend
@@ -189,7 +189,7 @@ struct RecordPages {
     /// Returns the next page, including values, or `nil` at the end. Values are read one by one, which bounds the size
     /// of a page.
     mutating func next() throws(StorageError) -> [(key: Key, record: Record)]? {
-        guard !isOver else { return nil }
+        guard !isFinished else { return nil }
         let page = try backend.scan(request)
         var records: [(key: Key, record: Record)] = []
         var bytes = 0
@@ -201,9 +201,9 @@ struct RecordPages {
             bytes += entry.key.bytes.count + (record.value?.count ?? 0)
             records.append((entry.key, record))
         }
-        isOver = page.isLast && records.count == page.entries.count
+        isFinished = page.isLast && records.count == page.entries.count
         request.after = records.last?.key ?? request.after
-        if records.isEmpty, !isOver { throw RecordPages.corruption(request.partition) }
+        if records.isEmpty, !isFinished { throw RecordPages.corruption(request.partition) }
         return records.isEmpty ? nil : records
     }
 

@@ -22,24 +22,25 @@ extension DataDirectory {
 
     var stagingPath: String { "\(path)/.kv/\(Self.stagingName)" }
     /// The directory in which the second copy is written. The copy moves to the data directory once it has all records.
-    var returningPath: String { "\(path)/.kv/returning" }
+    var secondCopyPath: String { "\(path)/.kv/returning" }
 
     /// Whether the data is in the staging directory, and has yet to be copied back.
     package var awaitsSecondCopy: Bool {
         // If the directory cannot be listed, the attempt to copy reports the error.
-        currentMark.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
+        currentMarker.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
     }
 
     /// Records that the data stays in the staging directory. Durable on return.
     func skipSecondCopy() throws(StorageError) { try Self.writeText("", stagingPath, Self.finalName, disk) }
 
     /// The directory in which to open the backend.
-    package var backendPath: String { currentMark.isStaged ? stagingPath : path }
+    package var backendPath: String { currentMarker.isStaged ? stagingPath : path }
 
     /// Returns the `backendPath` of a data directory that is not open and may not exist.
     package static func backendPath(of path: String) throws(StorageError) -> String {
-        let (path, disk) = (place(of: path), SystemDisk())
-        guard try occupant(of: path, disk) != nil, try marker("\(path)/.kv/\(markerName)", disk).isStaged else {
+        let (path, disk) = (canonicalPath(of: path), SystemDisk())
+        guard try storedBackendType(of: path, disk) != nil, try marker("\(path)/.kv/\(markerName)", disk).isStaged
+        else {
             return path
         }
         return "\(path)/.kv/\(stagingName)"
@@ -52,17 +53,17 @@ extension DataDirectory {
     /// - Parameter find: describes the store in a directory; `nil` if there is none.
     /// - Throws: `.foreign` if the leftover store could not be deleted. The live data is never affected.
     package func removeLeftovers(find: (String) throws(StorageError) -> Leftover?) throws(StorageError) {
-        try removeTree(returningPath)
-        guard currentMark.isStaged else { return try removeTree(stagingPath) }
-        func isHidden(_ name: String) -> Bool { name.hasPrefix(".backend") }
-        if try disk.names(in: path).contains(where: { Self.isContent($0) && !isHidden($0) }),
+        try removeTree(secondCopyPath)
+        guard currentMarker.isStaged else { return try removeTree(stagingPath) }
+        func isBackendMarker(_ name: String) -> Bool { name.hasPrefix(".backend") }
+        if try disk.names(in: path).contains(where: { Self.isContent($0) && !isBackendMarker($0) }),
             let leftover = try find(path)
         {
             try remove(leftover)
             try disk.syncDirectory(path)
         }
         // The backend's marker is removed last, because it stops another backend from adopting the files.
-        for name in try disk.names(in: path).filter(isHidden) { try removeTree("\(path)/\(name)") }
+        for name in try disk.names(in: path).filter(isBackendMarker) { try removeTree("\(path)/\(name)") }
         try disk.syncDirectory(path)
     }
 
@@ -92,7 +93,7 @@ extension DataDirectory {
 
     /// Creates the directory in which the next copy is written. Call `removeLeftovers` first.
     func makeCopyPath() throws(StorageError) -> String {
-        let copy = currentMark.isStaged ? returningPath : stagingPath
+        let copy = currentMarker.isStaged ? secondCopyPath : stagingPath
         try Self.makeDurable(copy, disk)
         return copy
     }
@@ -100,34 +101,34 @@ extension DataDirectory {
     /// Checks that the file names of the copy in `copyPath` do not conflict with a user's entries in the data
     /// directory.
     /// - Parameter current: the files of the backend that is in use.
-    func requireSpace(
+    func requireNoNameConflicts(
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
     ) throws(StorageError) {
-        try ForeignEntries(in: path, besides: currentMark.isStaged ? .named([]) : current, disk)
-            .requireSpace(for: files, created: disk.names(in: copyPath))
+        try ForeignEntries(in: path, besides: currentMarker.isStaged ? .named([]) : current, disk)
+            .requireNoNameConflicts(for: files, created: disk.names(in: copyPath))
     }
 
     /// Moves a complete and closed copy to the unused location. Only a complete copy is moved, so that other tools
     /// never find a partial database there.
     /// - Returns: the path of that location.
-    func moveCopyToSparePlace(_ files: BackendFiles) throws(StorageError) -> String {
-        guard currentMark.isStaged else { return stagingPath }
-        try requireSpace(forCopyIn: returningPath, of: files, replacing: files)
-        let names = try disk.names(in: returningPath)
+    func moveCopyToUnusedLocation(_ files: BackendFiles) throws(StorageError) -> String {
+        guard currentMarker.isStaged else { return stagingPath }
+        try requireNoNameConflicts(forCopyIn: secondCopyPath, of: files, replacing: files)
+        let names = try disk.names(in: secondCopyPath)
         // The backend's marker is moved first, because it identifies the other files as leftovers after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
-            for name in group { try disk.rename("\(returningPath)/\(name)", to: "\(path)/\(name)") }
+            for name in group { try disk.rename("\(secondCopyPath)/\(name)", to: "\(path)/\(name)") }
             try disk.syncDirectory(path)
         }
-        try disk.syncDirectory(returningPath)
+        try disk.syncDirectory(secondCopyPath)
         return path
     }
 
     /// Records that the data is now in the other location, in a backend of this type. Durable on return.
     /// - Throws: `.poisoned` if the next start may find either the old or the new marker. After any other error,
     ///   nothing has changed.
-    func switchPlace(toBackend type: String) throws(StorageError) {
-        try replaceMark { mark in
+    func switchLocation(toBackend type: String) throws(StorageError) {
+        try replaceMarker { mark in
             mark.type = type
             mark.isStaged.toggle()
         } write: { bytes, path throws(StorageError) in

@@ -36,7 +36,7 @@ final class LiveCopy {
     }
 
     /// Whether further batches must wait until the target is open again.
-    var isOverwhelmed: Bool { missed.isFull }
+    var mustPauseBatches: Bool { missed.isFull }
 
     /// Applies `batch` to the target. Must be called after the source has applied it. Metadata is skipped, because
     /// `finish` copies it.

@@ -108,7 +108,7 @@ public struct StorageConversion {
         guard let checkpoint = try StorageOpening.checkpoint(of: old) else {
             throw StorageError(.foreign, "there is nothing to convert: no node has used this directory")
         }
-        let note = ConversionNote(
+        let note = ConversionMarker(
             identity: directory.identity, position: checkpoint.position, sourceType: source.type,
             targetType: target.type,
             partitions: partitions)
@@ -175,23 +175,23 @@ public struct StorageConversion {
     }
 
     /// Completes a conversion that was interrupted after the old directory was marked as converted, when nothing is
-    /// left to copy. The `ConversionNote` in the new directory must match the arguments of this call.
+    /// left to copy. The `ConversionMarker` in the new directory must match the arguments of this call.
     /// - Returns: `false` if the old directory is not marked as converted.
     private func isHandedOver() throws(StorageError) -> Bool {
         guard let successor = try DataDirectory.successor(of: source.path, disk) else { return false }
         let converted = StorageError(
             .foreign, "this data directory was already converted to \(successor)", path: source.path)
         // Older releases recorded the path as it was given, including symbolic links.
-        guard [successor, DataDirectory.place(of: successor)].contains(target.path),
-            try DataDirectory.conversionNote(in: target.path, disk) != nil
+        guard [successor, DataDirectory.canonicalPath(of: successor)].contains(target.path),
+            try DataDirectory.conversionMarker(in: target.path, disk) != nil
         else {
             throw converted
         }
         let lock = try disk.lock("\(target.path)/.kv/lock")
         defer { lock.release() }
-        guard let note = try DataDirectory.conversionNote(in: target.path, disk) else { throw converted }
+        guard let note = try DataDirectory.conversionMarker(in: target.path, disk) else { throw converted }
         let identity = try DataDirectory.marker("\(source.path)/.kv/\(DataDirectory.markerName)", disk).identity
-        let mine = ConversionNote(
+        let mine = ConversionMarker(
             identity: identity, position: note.position, sourceType: source.type, targetType: target.type,
             partitions: partitions)
         guard note == mine else {
@@ -220,8 +220,8 @@ extension StorageConversion.Place {
         // A directory that is partly moved aside may already lack its marker. Such a directory passes this check, so
         // that opening it below fails with a message that explains the remedy.
         let isHalfSetAside = try DataDirectory.isBeingSetAside(path, disk)
-        let occupant = try DataDirectory.occupant(of: path, disk)
-        guard isHalfSetAside || occupant == type else {
+        let storedBackendType = try DataDirectory.storedBackendType(of: path, disk)
+        guard isHalfSetAside || storedBackendType == type else {
             throw StorageError(
                 .foreign, "the directory contains no node data for the backend '\(type)'",
                 path: path)

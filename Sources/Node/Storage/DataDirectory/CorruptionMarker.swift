@@ -10,12 +10,12 @@ package struct CorruptionMarker: Sendable {
     private let directory: String
     private let disk = SystemDisk()
 
-    package init(dataDirectory: String) { directory = DataDirectory.place(of: dataDirectory) }
+    package init(dataDirectory: String) { directory = DataDirectory.canonicalPath(of: dataDirectory) }
 
-    private var hidden: String { "\(directory)/.kv" }
-    package var reasonPath: String { "\(hidden)/\(Self.reasonName)" }
+    private var kvDirectory: String { "\(directory)/.kv" }
+    package var reasonPath: String { "\(kvDirectory)/\(Self.reasonName)" }
     /// A signal handler appends one byte to this file for each crash during a backend write.
-    package var crashesPath: String { "\(hidden)/\(Self.crashesName)" }
+    package var crashesPath: String { "\(kvDirectory)/\(Self.crashesName)" }
 
     /// The first 4 KiB of the recorded reason; `nil` if there is none.
     package func reason() throws(StorageError) -> String? { try text(reasonPath) }
@@ -24,7 +24,7 @@ package struct CorruptionMarker: Sendable {
 
     /// Records the reason why the backend is unusable. Durable on return.
     package func record(_ reason: String) throws(StorageError) {
-        try DataDirectory.writeText(reason, hidden, Self.reasonName, disk)
+        try DataDirectory.writeText(reason, kvDirectory, Self.reasonName, disk)
     }
 
     package func resetCrashes() throws(StorageError) {

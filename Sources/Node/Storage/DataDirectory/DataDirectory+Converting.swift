@@ -20,12 +20,12 @@ extension DataDirectory {
     /// The directory to which the data was converted; `nil` if the data has not been converted, or `path` does not
     /// exist.
     static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
-        guard try notes(in: path, disk).contains(convertedName) else { return nil }
+        guard try kvFileNames(in: path, disk).contains(convertedName) else { return nil }
         return try readText("\(path)/.kv/\(convertedName)", disk)
     }
 
     /// The names of the files in a directory's `.kv`; empty if the directory or its `.kv` does not exist.
-    private static func notes(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
+    private static func kvFileNames(in path: String, _ disk: any StorageDisk) throws(StorageError) -> [String] {
         do {
             guard try disk.names(in: path).contains(".kv") else { return [] }
             return try disk.names(in: "\(path)/.kv")
@@ -37,8 +37,8 @@ extension DataDirectory {
     /// Rejects a directory that is the target of an unfinished conversion, because a node that started here would
     /// obstruct the conversion.
     static func rejectConverting(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let notes = try disk.names(in: "\(path)/.kv")
-        guard notes.contains(convertingName), !notes.contains(markerName) else { return }
+        let kvFileNames = try disk.names(in: "\(path)/.kv")
+        guard kvFileNames.contains(convertingName), !kvFileNames.contains(markerName) else { return }
         throw StorageError(
             .foreign,
             """
@@ -52,36 +52,36 @@ extension DataDirectory {
     /// - Parameter note: identifies the data and its state. An interrupted conversion of anything else is not resumed.
     /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
     static func beginConversion(
-        into path: String, note: ConversionNote, _ disk: any StorageDisk
+        into path: String, note: ConversionMarker, _ disk: any StorageDisk
     ) throws(StorageError) -> (lock: any StorageLock, isResumed: Bool) {
         try makeDurable(path, disk)
         try checkPermissions(path, disk)
-        let hidden = "\(path)/.kv"
+        let kvDirectory = "\(path)/.kv"
         let names = try disk.names(in: path)
         if let first = names.filter(isContent).sorted().first, !names.contains(".kv") {
             throw StorageError(
                 .foreign, "the target directory already contains '\(first)'; choose an empty directory", path: path)
         }
-        try makeDurable(hidden, disk)
-        let lock = try disk.lock("\(hidden)/lock")
+        try makeDurable(kvDirectory, disk)
+        let lock = try disk.lock("\(kvDirectory)/lock")
         let isResumed: Bool
         do throws(StorageError) {
-            let notes = try disk.names(in: hidden)
-            isResumed = notes.contains(convertingName)
-            guard !notes.contains(asideName) else {
+            let kvFileNames = try disk.names(in: kvDirectory)
+            isResumed = kvFileNames.contains(convertingName)
+            guard !kvFileNames.contains(setAsideMarkerName) else {
                 throw StorageError(
                     .foreign,
                     "the target directory's previous data is still being moved aside; choose another directory",
                     path: path)
             }
-            try makeDurable("\(hidden)/journal", disk)
-            guard !notes.contains(markerName) else {
+            try makeDurable("\(kvDirectory)/journal", disk)
+            guard !kvFileNames.contains(markerName) else {
                 throw StorageError(
                     .foreign, "the target directory already contains a node's data; choose an empty directory",
                     path: path)
             }
             if isResumed {
-                guard try readText("\(hidden)/\(convertingName)", disk) == note.text else {
+                guard try readText("\(kvDirectory)/\(convertingName)", disk) == note.text else {
                     throw StorageError(
                         .foreign,
                         """
@@ -94,7 +94,7 @@ extension DataDirectory {
                     throw StorageError(
                         .foreign, "the target directory is not empty; choose another directory", path: path)
                 }
-                try writeText(note.text, hidden, convertingName, disk)
+                try writeText(note.text, kvDirectory, convertingName, disk)
             }
         } catch {
             lock.release()
@@ -112,12 +112,12 @@ extension DataDirectory {
     }
 
     /// Reads the directory's `.kv/converting` file. Returns `nil` if the file does not exist.
-    static func conversionNote(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionNote? {
-        let hidden = "\(path)/.kv"
-        guard try notes(in: path, disk).contains(convertingName) else { return nil }
-        guard let note = ConversionNote(try readText("\(hidden)/\(convertingName)", disk)) else {
+    static func conversionMarker(in path: String, _ disk: any StorageDisk) throws(StorageError) -> ConversionMarker? {
+        let kvDirectory = "\(path)/.kv"
+        guard try kvFileNames(in: path, disk).contains(convertingName) else { return nil }
+        guard let note = ConversionMarker(try readText("\(kvDirectory)/\(convertingName)", disk)) else {
             throw StorageError(
-                .damaged, "the conversion's marker file is unreadable", path: "\(hidden)/\(convertingName)")
+                .damaged, "the conversion's marker file is unreadable", path: "\(kvDirectory)/\(convertingName)")
         }
         return note
     }
@@ -170,7 +170,7 @@ extension DataDirectory {
         if try disk.names(in: "\(target)/.kv").contains(markerName) {
             try disk.syncDirectory("\(target)/.kv")
         } else {
-            try write(DirectoryMark(type: type, identity: identity, level: level), into: "\(target)/.kv", disk)
+            try write(DirectoryMarker(type: type, identity: identity, level: level), into: "\(target)/.kv", disk)
         }
         try disk.remove("\(target)/.kv/\(convertingName)")
         try disk.syncDirectory("\(target)/.kv")

@@ -5,7 +5,7 @@ public import KVProtocols
 ///
 /// The first line has the cluster level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the
 /// level rejects the directory. Otherwise it would mistake records in newer formats for corrupt ones, and repair them.
-struct DirectoryMark: Hashable {
+struct DirectoryMarker: Hashable {
     var type: String
     var identity: UInt64
     var level = ClusterLevel.oldest
@@ -17,19 +17,19 @@ struct DirectoryMark: Hashable {
 
     var text: String {
         let format = level == ClusterLevel.oldest ? 1 : level
-        let suffix = isStaged ? DirectoryMark.stagedSuffix : ""
-        return "\(DirectoryMark.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
+        let suffix = isStaged ? DirectoryMarker.stagedSuffix : ""
+        return "\(DirectoryMarker.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
     }
 
     /// - Throws: `.damaged` if the text is not a marker, `.foreign` if a newer release wrote it.
     init(_ text: String, path: String) throws(StorageError) {
         let lines = text.split(separator: "\n")
-        guard lines.count == 3, lines[0].hasPrefix(DirectoryMark.prefix), lines[1].hasPrefix("backend "),
+        guard lines.count == 3, lines[0].hasPrefix(DirectoryMarker.prefix), lines[1].hasPrefix("backend "),
             lines[2].hasPrefix("id "), let identity = UInt64(lines[2].dropFirst(3), radix: 16)
         else { throw StorageError(.damaged, "the data directory's marker file is unreadable", path: path) }
-        let isStaged = lines[0].hasSuffix(DirectoryMark.stagedSuffix)
-        let number = lines[0].dropFirst(DirectoryMark.prefix.count).dropLast(
-            isStaged ? DirectoryMark.stagedSuffix.count : 0)
+        let isStaged = lines[0].hasSuffix(DirectoryMarker.stagedSuffix)
+        let number = lines[0].dropFirst(DirectoryMarker.prefix.count).dropLast(
+            isStaged ? DirectoryMarker.stagedSuffix.count : 0)
         let format = Int(number) ?? 0
         guard format == 1 || ClusterLevel.oldest + 1...ClusterLevel.newest ~= format else {
             throw StorageError(
@@ -54,7 +54,7 @@ extension DataDirectory {
     /// decreases.
     /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
-        try marker("\(place(of: path))/.kv/\(markerName)", SystemDisk()).level
+        try marker("\(canonicalPath(of: path))/.kv/\(markerName)", SystemDisk()).level
     }
 }
 
@@ -67,8 +67,8 @@ extension NodeStorage {
     /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that level's formats may be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
-        try directory.ballast.relieving { () throws(StorageError) in
-            try directory.replaceMark { mark in
+        try directory.ballast.retryingOnFullDisk { () throws(StorageError) in
+            try directory.replaceMarker { mark in
                 mark.level = level
             } write: { bytes, path throws(StorageError) in
                 try FileReplacement.write(bytes, to: path, on: directory.disk)

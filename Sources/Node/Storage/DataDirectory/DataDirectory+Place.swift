@@ -8,27 +8,28 @@ extension DataDirectory {
     /// Returns the canonical path of a directory: absolute and without symbolic links, whether or not the directory
     /// exists yet. A relative path is resolved against the working directory. Components that cannot be resolved are
     /// kept, so that opening the path reports the reason.
-    public static func place(of path: String) -> String {
+    public static func canonicalPath(of path: String) -> String {
         if let found = realPath(path) { return found }
-        var above = path[...]
-        while above.count > 1, above.hasSuffix("/") { above.removeLast() }
-        let name = above.split(separator: "/").last.map(String.init) ?? ""
+        var parentPath = path[...]
+        while parentPath.count > 1, parentPath.hasSuffix("/") { parentPath.removeLast() }
+        let name = parentPath.split(separator: "/").last.map(String.init) ?? ""
         // A dangling link is kept, because creating a directory there would hide that a disk is not mounted.
-        guard !above.isEmpty, above != "/", ![".", "..", ""].contains(name), !isThere(String(above)) else {
+        guard !parentPath.isEmpty, parentPath != "/", ![".", "..", ""].contains(name), !exists(String(parentPath))
+        else {
             return path
         }
-        above.removeLast(name.count)
-        let parent = place(of: above.isEmpty ? "." : String(above))
+        parentPath.removeLast(name.count)
+        let parent = canonicalPath(of: parentPath.isEmpty ? "." : String(parentPath))
         return parent.hasSuffix("/") ? parent + name : "\(parent)/\(name)"
     }
 
     /// Rejects a new data directory inside another data directory, because wiping the outer directory would delete
     /// both.
     /// - Throws: `.invalid`.
-    package static func requireOutsideOthers(_ path: String) throws(StorageError) {
-        var inner = place(of: path)
+    package static func requireNotNested(_ path: String) throws(StorageError) {
+        var inner = canonicalPath(of: path)
         while case let outer = parentDirectory(of: inner), outer != inner {
-            guard !isThere("\(outer)/.kv/\(markerName)") else {
+            guard !exists("\(outer)/.kv/\(markerName)") else {
                 throw StorageError(
                     .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
             }
@@ -42,7 +43,7 @@ extension DataDirectory {
         return String(cString: found)
     }
 
-    private static func isThere(_ path: String) -> Bool {
+    private static func exists(_ path: String) -> Bool {
         var status = stat()
         return lstat(path, &status) == 0
     }

@@ -5,21 +5,22 @@ public import KVProtocols
 extension DataDirectory {
     /// The name of the set-aside marker: a file in `.kv` that exists while the content is being moved aside. It
     /// contains the name of the destination directory.
-    static let asideName = "set-aside"
+    static let setAsideMarkerName = "set-aside"
     /// The name of a file in `.kv` that lists the `ForeignEntries` that must not be moved, separated by slashes.
-    private static let keptName = "kept"
+    private static let keptListName = "kept"
     static let oldPrefix = ".kv-old-"
     private static let maximumOldDirectories = 1_000
 
     /// Returns the type of the backend whose data the directory holds; `nil` for an empty or missing directory.
     /// - Throws: `.damaged` or `.foreign` if the directory's marker file is invalid, `.io`.
-    public static func occupant(of path: String) throws(StorageError) -> String? {
-        try occupant(of: place(of: path), SystemDisk())
+    public static func storedBackendType(of path: String) throws(StorageError) -> String? {
+        try storedBackendType(of: canonicalPath(of: path), SystemDisk())
     }
 
-    /// Moves the directory's whole content, including its journal and identity, into a subdirectory `.kv-old-TYPE`, so
-    /// that a node can start empty in the directory. The subdirectory is a complete data directory, which a node can
-    /// open with the old backend type. Mount points and other nodes' directories are not moved.
+    /// Moves the directory's whole content, including its journal and identity, into a subdirectory
+    /// `.kv-destination-TYPE`, so that a node can start empty in the directory. The subdirectory is a complete data
+    /// directory, which a node can open with the old backend type. Mount points and other nodes' directories are not
+    /// moved.
     ///
     /// A crash leaves the directory unchanged or partly moved. If it is partly moved, `isBeingSetAside` returns `true`
     /// until the next `setAside` or `DataDirectory(path:backendType:)` has moved the rest. Costs one rename for each
@@ -35,15 +36,15 @@ extension DataDirectory {
     /// Like `setAside(_:)`, but moves only the node's own files and the backend's `files`. All other entries stay in
     /// place.
     package static func setAside(_ path: String, files: BackendFiles) throws(StorageError) -> String {
-        try setAside(place(of: path), files: files, SystemDisk())
+        try setAside(canonicalPath(of: path), files: files, SystemDisk())
     }
 
     /// Locks a data directory that is about to be moved aside, and throws early if `setAside` would reject the
     /// directory. Release the lock before calling `setAside`, which repeats the checks.
     /// - Throws: `.inUse` if a process has the directory open, `.foreign` if the directory was converted, `.readOnly`,
     ///   `.io`.
-    public static func claim(_ path: String) throws(StorageError) -> DirectoryClaim {
-        let (path, disk) = (place(of: path), SystemDisk())
+    public static func exclusiveLock(_ path: String) throws(StorageError) -> DirectoryLock {
+        let (path, disk) = (canonicalPath(of: path), SystemDisk())
         let lock = try disk.lock("\(path)/.kv/lock")
         do throws(StorageError) {
             try rejectConverted(path, disk)
@@ -51,7 +52,7 @@ extension DataDirectory {
             lock.release()
             throw error
         }
-        return DirectoryClaim(lock)
+        return DirectoryLock(lock)
     }
 
     /// Whether a `setAside` of the directory was started and interrupted. Returns `false` for a missing directory. Does
@@ -60,25 +61,25 @@ extension DataDirectory {
     /// Part of the data may already have been moved, so no node can continue with the data, even with the old backend
     /// type. The next `DataDirectory(path:backendType:)` moves the rest, regardless of the backend type, and opens an
     /// empty directory. If a node may start empty only when other nodes have the data, the caller must call this method
-    /// first, even if `occupant` returns the configured type or `nil`.
+    /// first, even if `storedBackendType` returns the configured type or `nil`.
     /// - Throws: `.readOnly` or `.io` if the directory cannot be listed, so that the result is unknown.
     public static func isBeingSetAside(_ path: String) throws(StorageError) -> Bool {
-        try isBeingSetAside(place(of: path), SystemDisk())
+        try isBeingSetAside(canonicalPath(of: path), SystemDisk())
     }
 
     static func isBeingSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> Bool {
         do {
             guard try disk.names(in: path).contains(".kv") else { return false }
-            return try disk.names(in: "\(path)/.kv").contains(asideName)
+            return try disk.names(in: "\(path)/.kv").contains(setAsideMarkerName)
         } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
             return false
         }
     }
 
-    static func occupant(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
-        let hidden = "\(path)/.kv"
+    static func storedBackendType(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
+        let kvDirectory = "\(path)/.kv"
         do {
-            guard try disk.names(in: path).contains(".kv"), try disk.names(in: hidden).contains(markerName) else {
+            guard try disk.names(in: path).contains(".kv"), try disk.names(in: kvDirectory).contains(markerName) else {
                 return nil
             }
         } catch  where error.code == .io {
@@ -86,58 +87,59 @@ extension DataDirectory {
             // reports the reason.
             return nil
         }
-        return try marker("\(hidden)/\(markerName)", disk).type
+        return try marker("\(kvDirectory)/\(markerName)", disk).type
     }
 
     /// Throws if the directory's data is partly moved aside. For callers that need to read the data.
     static func rejectHalfSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try isBeingSetAside(path, disk) else { return }
-        let old = try asidePath(path, disk)
+        let destination = try setAsideDestination(path, disk)
         throw StorageError(
             .foreign,
             """
             moving this directory's data aside was interrupted; start the node once with its new backend to \
-            finish the move, then use \(old)
+            finish the move, then use \(destination)
             """, path: path)
     }
 
     static func setAside(
         _ path: String, files: BackendFiles = .unknown, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
-        let hidden = "\(path)/.kv"
-        let lock = try disk.lock("\(hidden)/lock")
+        let kvDirectory = "\(path)/.kv"
+        let lock = try disk.lock("\(kvDirectory)/lock")
         defer { lock.release() }
         // The data of a converted directory is in use elsewhere. If the old copy were moved aside, it could be opened
         // again, and one member would have two different histories.
         try rejectConverted(path, disk)
-        if try !disk.names(in: hidden).contains(asideName) {
-            guard let type = try occupant(of: path, disk) else {
+        if try !disk.names(in: kvDirectory).contains(setAsideMarkerName) {
+            guard let type = try storedBackendType(of: path, disk) else {
                 throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
             let foreign = try ForeignEntries(in: path, besides: files, disk).names
             if try Set(foreign) != keptEntries(in: path, disk) {
-                try writeText(foreign.joined(separator: "/"), hidden, keptName, disk)
+                try writeText(foreign.joined(separator: "/"), kvDirectory, keptListName, disk)
             }
-            try writeText(try freeName(path, type: type, disk), hidden, asideName, disk)
+            try writeText(try unusedOldDirectoryName(path, type: type, disk), kvDirectory, setAsideMarkerName, disk)
         }
-        let old = try asidePath(path, disk)
+        let destination = try setAsideDestination(path, disk)
         try finishSettingAside(path, disk)
-        return old
+        return destination
     }
 
     /// The names of the entries that the latest `setAside` left in place. `.kv` must exist.
     static func keptEntries(in path: String, _ disk: any StorageDisk) throws(StorageError) -> Set<String> {
-        guard try disk.names(in: "\(path)/.kv").contains(keptName) else { return [] }
-        let text = try readText("\(path)/.kv/\(keptName)", disk, limit: 64 << 20)
+        guard try disk.names(in: "\(path)/.kv").contains(keptListName) else { return [] }
+        let text = try readText("\(path)/.kv/\(keptListName)", disk, limit: 64 << 20)
         return Set(text.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) })
     }
 
     /// Reads the path of the destination directory from the set-aside marker.
-    private static func asidePath(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
-        let note = "\(path)/.kv/\(asideName)"
-        let name = try readText(note, disk)
+    private static func setAsideDestination(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
+        let markerPath = "\(path)/.kv/\(setAsideMarkerName)"
+        let name = try readText(markerPath, disk)
         guard name.hasPrefix(oldPrefix), !name.contains("/") else {
-            throw StorageError(.damaged, "the marker file for the data being moved aside is unreadable", path: note)
+            throw StorageError(
+                .damaged, "the marker file for the data being moved aside is unreadable", path: markerPath)
         }
         return "\(path)/\(name)"
     }
@@ -145,38 +147,38 @@ extension DataDirectory {
     /// Completes a `setAside` that has been started, by moving the remaining entries. The caller must hold the
     /// directory's lock.
     static func finishSettingAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let hidden = "\(path)/.kv"
-        guard try disk.names(in: hidden).contains(asideName) else { return }
-        let old = try asidePath(path, disk)
-        if try disk.names(in: hidden).contains(convertingName) {
+        let kvDirectory = "\(path)/.kv"
+        guard try disk.names(in: kvDirectory).contains(setAsideMarkerName) else { return }
+        let destination = try setAsideDestination(path, disk)
+        if try disk.names(in: kvDirectory).contains(convertingName) {
             // The conversion that created this data is complete, but has not removed its `converting` file. If that
             // file stayed, repeating the conversion would give the data's identity to the next node that starts here.
-            try disk.remove("\(hidden)/\(convertingName)")
+            try disk.remove("\(kvDirectory)/\(convertingName)")
         }
         // Make the set-aside marker durable before moving anything. The process that wrote the marker may have been
         // interrupted before syncing it.
-        try disk.syncDirectory(hidden)
-        try makeDurable(old, disk)
-        try makeDurable("\(old)/.kv", disk)
+        try disk.syncDirectory(kvDirectory)
+        try makeDurable(destination, disk)
+        try makeDurable("\(destination)/.kv", disk)
         let kept = try keptEntries(in: path, disk)
         for entry in try disk.names(in: path).sorted() where isContent(entry) && !kept.contains(entry) {
-            try disk.rename("\(path)/\(entry)", to: "\(old)/\(entry)")
+            try disk.rename("\(path)/\(entry)", to: "\(destination)/\(entry)")
         }
         // Move the directory's marker file last. Without it, the remaining entries would have no known owner.
         let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
-        for entry in entries where try disk.names(in: hidden).contains(entry) {
-            for directory in [old, path] { try disk.syncDirectory(directory) }
-            try disk.rename("\(hidden)/\(entry)", to: "\(old)/.kv/\(entry)")
-            for directory in ["\(old)/.kv", hidden] { try disk.syncDirectory(directory) }
+        for entry in entries where try disk.names(in: kvDirectory).contains(entry) {
+            for directory in [destination, path] { try disk.syncDirectory(directory) }
+            try disk.rename("\(kvDirectory)/\(entry)", to: "\(destination)/.kv/\(entry)")
+            for directory in ["\(destination)/.kv", kvDirectory] { try disk.syncDirectory(directory) }
         }
-        try disk.remove("\(hidden)/\(asideName)")
-        try disk.syncDirectory(hidden)
+        try disk.remove("\(kvDirectory)/\(setAsideMarkerName)")
+        try disk.syncDirectory(kvDirectory)
     }
 
     /// Returns the sorted paths of the subdirectories that hold data that was moved aside; empty if the disk cannot be
     /// read. If `known` is given, returns the paths in `known` that still exist, without listing the data directory.
-    public func keptAside(of known: [String]? = nil) -> [String] {
-        if let known { return known.filter(isThere) }
+    public func setAsideDirectories(of known: [String]? = nil) -> [String] {
+        if let known { return known.filter(exists) }
         do throws(StorageError) {
             let names = try disk.names(in: path).filter { $0.hasPrefix(Self.oldPrefix) }
             return names.map { "\(path)/\($0)" }.sorted()
@@ -185,7 +187,7 @@ extension DataDirectory {
         }
     }
 
-    private func isThere(_ directory: String) -> Bool {
+    private func exists(_ directory: String) -> Bool {
         do throws(StorageError) { return try disk.permissions(ofDirectory: directory) != nil } catch { return false }
     }
 
@@ -194,7 +196,7 @@ extension DataDirectory {
         name != ".kv" && name != "lost+found" && !name.hasPrefix(oldPrefix)
     }
 
-    static func freeName(
+    static func unusedOldDirectoryName(
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
         let names = try disk.names(in: path)
@@ -213,7 +215,7 @@ extension DataDirectory {
 
 /// The lock on a data directory that has not been opened. The lock is held until `release` is called, or this object is
 /// deinitialized.
-public final class DirectoryClaim: Sendable {
+public final class DirectoryLock: Sendable {
     private let lock: any StorageLock
 
     init(_ lock: any StorageLock) { self.lock = lock }

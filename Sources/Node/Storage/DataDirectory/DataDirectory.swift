@@ -24,9 +24,9 @@ public final class DataDirectory: Sendable {
     public let ballast: Ballast
     let disk: any StorageDisk
     private let lock: any StorageLock
-    private let mark: Mutex<DirectoryMark>
+    private let mark: Mutex<DirectoryMarker>
     /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
-    private let markWriting = Mutex(())
+    private let markerWriteLock = Mutex(())
 
     /// Opens the directory, or creates it (mode 0700, with missing parents). The path may be or contain a symbolic
     /// link.
@@ -38,7 +38,7 @@ public final class DataDirectory: Sendable {
     ///   if its marker is missing or unreadable; `.full`, `.readOnly`, `.io`.
     public convenience init(path: String, backendType: String) throws(StorageError) {
         try self.init(
-            path: DataDirectory.place(of: path), backendType: backendType, disk: SystemDisk(),
+            path: DataDirectory.canonicalPath(of: path), backendType: backendType, disk: SystemDisk(),
             newIdentity: UInt64.random(in: 1...UInt64.max))
     }
 
@@ -55,33 +55,34 @@ public final class DataDirectory: Sendable {
         ballast = Ballast(disk, directory: path, pieceBytes: reserveUnit)
         try DataDirectory.makeDurable(path, disk)
         try DataDirectory.checkPermissions(path, disk)
-        let hidden = "\(path)/.kv"
+        let kvDirectory = "\(path)/.kv"
         // This check precedes any write, so that a directory with other files stays unchanged.
-        try DataDirectory.requireOwn(path, disk)
-        try DataDirectory.makeDurable(hidden, disk)
-        lock = try ballast.relieving { () throws(StorageError) in try disk.lock("\(hidden)/lock") }
-        let found: DirectoryMark
+        try DataDirectory.requireMarkerOrEmpty(path, disk)
+        try DataDirectory.makeDurable(kvDirectory, disk)
+        lock = try ballast.retryingOnFullDisk { () throws(StorageError) in try disk.lock("\(kvDirectory)/lock") }
+        let found: DirectoryMarker
         do throws(StorageError) {
             try DataDirectory.rejectConverted(path, disk)
             try DataDirectory.rejectConverting(path, disk)
             if newIdentity == nil { try DataDirectory.rejectHalfSetAside(path, disk) }
             try DataDirectory.finishSettingAside(path, disk)
-            // This always syncs `hidden`, which also makes the marker's directory entry durable if its writer crashed
-            // before syncing.
-            try DataDirectory.makeDurable("\(hidden)/journal", disk)
+            // This always syncs `kvDirectory`, which also makes the marker's directory entry durable if its writer
+            // crashed before syncing.
+            try DataDirectory.makeDurable("\(kvDirectory)/journal", disk)
             // The marker is read only after taking the lock, because the previous holder of the lock may have written
             // it.
-            if try disk.names(in: hidden).contains(DataDirectory.markerName) {
-                found = try DataDirectory.readMarker("\(hidden)/\(DataDirectory.markerName)", type: backendType, disk)
+            if try disk.names(in: kvDirectory).contains(DataDirectory.markerName) {
+                found = try DataDirectory.readMarker(
+                    "\(kvDirectory)/\(DataDirectory.markerName)", type: backendType, disk)
                 isNew = false
             } else {
-                try DataDirectory.requireNoJournal("\(hidden)/journal", disk)
+                try DataDirectory.requireNoJournal("\(kvDirectory)/journal", disk)
                 guard let newIdentity else {
                     throw StorageError(.foreign, "the directory contains no node data", path: path)
                 }
-                found = DirectoryMark(type: backendType, identity: newIdentity)
+                found = DirectoryMarker(type: backendType, identity: newIdentity)
                 isNew = true
-                try DataDirectory.write(found, into: hidden, disk)
+                try DataDirectory.write(found, into: kvDirectory, disk)
             }
         } catch {
             lock.release()
@@ -102,17 +103,17 @@ public final class DataDirectory: Sendable {
         try journal.names().contains { SegmentHeader.number(of: $0) != nil }
     }
 
-    var currentMark: DirectoryMark { mark.locked { $0 } }
+    var currentMarker: DirectoryMarker { mark.locked { $0 } }
 
     /// The current level, including any raises since the directory was opened.
-    package var currentLevel: Int { currentMark.level }
+    package var currentLevel: Int { currentMarker.level }
 
     /// Changes the marker. May be called from any thread. `write` must durably replace the file at the given path.
-    func replaceMark(
-        _ change: (inout DirectoryMark) -> Void, write: ([UInt8], _ path: String) throws(StorageError) -> Void
+    func replaceMarker(
+        _ change: (inout DirectoryMarker) -> Void, write: ([UInt8], _ path: String) throws(StorageError) -> Void
     ) throws(StorageError) {
-        try markWriting.locked { _ throws(StorageError) in
-            var changed = currentMark
+        try markerWriteLock.locked { _ throws(StorageError) in
+            var changed = currentMarker
             change(&changed)
             try write(Array(changed.text.utf8), "\(path)/.kv/\(DataDirectory.markerName)")
             mark.locked { [changed] in $0 = changed }
@@ -125,20 +126,20 @@ public final class DataDirectory: Sendable {
     /// Creates the directory if it is missing. Syncs its parent in either case, because an earlier creator may not have
     /// made the directory entry durable.
     static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let above = parentDirectory(of: path)
+        let parentPath = parentDirectory(of: path)
         switch try disk.makeDirectory(path) {
         case .made:
-            try disk.syncDirectory(above)
+            try disk.syncDirectory(parentPath)
         case .existed:
             do {
-                try disk.syncDirectory(above)
+                try disk.syncDirectory(parentPath)
             } catch  where error.code == .readOnly {
                 // A parent directory without read permission belongs to another user, who is responsible for making the
                 // directory entry durable.
             }
         case .parentMissing:
-            guard above != path else { throw StorageError(.io, "cannot create the directory", path: path) }
-            try makeDurable(above, disk)
+            guard parentPath != path else { throw StorageError(.io, "cannot create the directory", path: path) }
+            try makeDurable(parentPath, disk)
             try makeDurable(path, disk)
         }
     }
@@ -157,22 +158,22 @@ public final class DataDirectory: Sendable {
 
     /// Rejects a directory that has no marker and is not empty, because the file backend would mistake any file in it
     /// for a key.
-    private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
+    private static func requireMarkerOrEmpty(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         var names = try disk.names(in: path)
-        var cure = "choose an empty directory"
+        var remedy = "choose an empty directory"
         if names.contains(".kv") {
-            let hidden = try disk.names(in: "\(path)/.kv")
-            if [markerName, asideName, convertingName].contains(where: hidden.contains) { return }
+            let kvDirectory = try disk.names(in: "\(path)/.kv")
+            if [markerName, setAsideMarkerName, convertingName].contains(where: kvDirectory.contains) { return }
             names.removeAll(where: try keptEntries(in: path, disk).contains)
-            if hidden.contains("journal") {
-                cure =
+            if kvDirectory.contains("journal") {
+                remedy =
                     "if it was one, its file .kv/\(markerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
             }
         }
         guard let first = names.filter({ isContent($0) }).sorted().first else { return }
         throw StorageError(
             .foreign,
-            "the directory is not a data directory and already contains '\(first)'; \(cure)",
+            "the directory is not a data directory and already contains '\(first)'; \(remedy)",
             path: path)
     }
 
@@ -187,8 +188,8 @@ public final class DataDirectory: Sendable {
             """, path: path)
     }
 
-    static func write(_ mark: DirectoryMark, into hidden: String, _ disk: any StorageDisk) throws(StorageError) {
-        try writeText(mark.text, hidden, markerName, disk)
+    static func write(_ mark: DirectoryMarker, into kvDirectory: String, _ disk: any StorageDisk) throws(StorageError) {
+        try writeText(mark.text, kvDirectory, markerName, disk)
     }
 
     /// Writes a small file atomically: after a crash it exists completely or not at all. Durable on return.
@@ -200,7 +201,7 @@ public final class DataDirectory: Sendable {
 
     private static func readMarker(
         _ path: String, type: String, _ disk: any StorageDisk
-    ) throws(StorageError) -> DirectoryMark {
+    ) throws(StorageError) -> DirectoryMarker {
         let marker = try marker(path, disk)
         guard marker.type == type else {
             throw StorageError(
@@ -213,8 +214,8 @@ public final class DataDirectory: Sendable {
         return marker
     }
 
-    static func marker(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> DirectoryMark {
-        try DirectoryMark(readText(path, disk), path: path)
+    static func marker(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> DirectoryMarker {
+        try DirectoryMarker(readText(path, disk), path: path)
     }
 
     static func readText(_ path: String, _ disk: any StorageDisk, limit: Int = 4096) throws(StorageError) -> String {

@@ -9,7 +9,7 @@ package struct ForeignEntries {
 
     /// - Parameter files: the files of the directory's backend.
     package init(in path: String, besides files: BackendFiles) throws(StorageError) {
-        try self.init(in: DataDirectory.place(of: path), besides: files, SystemDisk())
+        try self.init(in: DataDirectory.canonicalPath(of: path), besides: files, SystemDisk())
     }
 
     init(in path: String, besides files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
@@ -27,7 +27,7 @@ package struct ForeignEntries {
     /// Checks that the names of a backend's files do not conflict with these entries.
     /// - Parameter created: the entries that the backend has created in another directory.
     /// - Throws: `.foreign`, with the names of the conflicting entries.
-    package func requireSpace(for files: BackendFiles, created: [String] = []) throws(StorageError) {
+    package func requireNoNameConflicts(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
         if case .named(let own) = files { needed.formUnion(own) }
         let obstacles = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }

@@ -48,14 +48,16 @@ struct FlushJob: Sendable {
     /// Applies the whole job. The call may be repeated after any error, because every operation is idempotent.
     ///
     /// `pause` is called between batches with the number of operations in the previous batch, and returns the limits of
-    /// the next batch. `relieve` is called when the disk is full, with the error and whether the batch contains values.
-    /// If `relieve` frees space, the batch is applied again.
+    /// the next batch. `freeBallast` is called when the disk is full, with the error and whether the batch contains
+    /// values. If `freeBallast` frees space, the batch is applied again.
     /// - Throws: the errors of `apply`.
     func run(
-        _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil, pause: ((Int) -> Limits)? = nil
+        _ backend: any StorageBackend, freeBallast: ((StorageError, Bool) -> Bool)? = nil,
+        pause: ((Int) -> Limits)? = nil
     ) throws(StorageError) {
         var batch = Batch(
-            backend: backend, limits: limits, largeMetadataBytes: largeMetadataBytes, relieve: relieve, pause: pause)
+            backend: backend, limits: limits, largeMetadataBytes: largeMetadataBytes, freeBallast: freeBallast,
+            pause: pause)
         if !hasDeleted { try addManifest(to: &batch, backend) }
         let partitions = generation.touched.sorted()
         for partition in partitions where generation.partitions[partition].isWiped && !hasDeleted {
@@ -79,11 +81,12 @@ struct FlushJob: Sendable {
     /// once it has succeeded. The digests of the affected partitions don't match their records until `run` has applied
     /// the rest.
     mutating func applyDeletes(
-        _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil
+        _ backend: any StorageBackend, freeBallast: ((StorageError, Bool) -> Bool)? = nil
     ) throws(StorageError) {
         guard !hasDeleted else { return }
         var batch = Batch(
-            backend: backend, limits: FlushJob.smallest, largeMetadataBytes: largeMetadataBytes, relieve: relieve,
+            backend: backend, limits: FlushJob.smallest, largeMetadataBytes: largeMetadataBytes,
+            freeBallast: freeBallast,
             pause: nil)
         batch.isDivisible = true
         try addManifest(to: &batch, backend)
@@ -158,7 +161,7 @@ private struct Batch {
     private let backend: any StorageBackend
     private var limits: FlushJob.Limits
     private let largeMetadataBytes: Int
-    private let relieve: ((StorageError, Bool) -> Bool)?
+    private let freeBallast: ((StorageError, Bool) -> Bool)?
     private let pause: ((Int) -> FlushJob.Limits)?
     /// Whether the batch may be split anywhere, because it is safe for a crash to separate any two of its operations.
     var isDivisible = false
@@ -167,13 +170,13 @@ private struct Batch {
 
     init(
         backend: any StorageBackend, limits: FlushJob.Limits, largeMetadataBytes: Int,
-        relieve: ((StorageError, Bool) -> Bool)?,
+        freeBallast: ((StorageError, Bool) -> Bool)?,
         pause: ((Int) -> FlushJob.Limits)?
     ) {
         self.backend = backend
         self.limits = limits
         self.largeMetadataBytes = largeMetadataBytes
-        self.relieve = relieve
+        self.freeBallast = freeBallast
         self.pause = pause
     }
 
@@ -216,7 +219,7 @@ private struct Batch {
                 try apply(Array(operations[..<half]))
                 return try apply(Array(operations[half...]))
             }
-            guard relieve?(error, operations.contains { $0.holdsValue(largeMetadataBytes) }) == true else {
+            guard freeBallast?(error, operations.contains { $0.holdsValue(largeMetadataBytes) }) == true else {
                 throw error
             }
         }

@@ -21,7 +21,7 @@ enum FlushPacing {
     }
 
     /// How much larger batches are at the highest urgency.
-    static let growth = BackendLoad.urgentGrowth
+    static let growth = BackendLoad.urgentBatchFactor
     /// The pause as a multiple of the working time.
     static let factor: UInt64 = 8
     /// The longest total pause of one flush, including the pause after it, in milliseconds.
@@ -35,10 +35,10 @@ enum FlushPacing {
     }
 
     /// The remaining pause, in milliseconds, after a flush that ran for `took` milliseconds in total, of which it
-    /// paused for `rested`.
-    static func rest(afterFlushOf took: UInt64, rested: UInt64) -> UInt64 {
-        let work = min(took - min(rested, took), longestMilliseconds)
+    /// paused for `pausedMilliseconds`.
+    static func rest(afterFlushOf took: UInt64, pausedMilliseconds: UInt64) -> UInt64 {
+        let work = min(took - min(pausedMilliseconds, took), longestMilliseconds)
         let all = min(factor * work, longestMilliseconds)
-        return all - min(rested, all)
+        return all - min(pausedMilliseconds, all)
     }
 }

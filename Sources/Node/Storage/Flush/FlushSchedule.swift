@@ -4,7 +4,7 @@ struct FlushSchedule {
     private static let quietMilliseconds: UInt64 = 100
     /// How long changes accumulate under load. Together with the overlay's limit, this bounds the journal replay after
     /// a crash.
-    private static let gatheringMilliseconds: UInt64 = 5_000
+    private static let accumulationMilliseconds: UInt64 = 5_000
     /// The changes per second at or above which the storage is under load.
     private static let loadedRate: UInt64 = 1_000
     /// How long a flush may be blocked by a full disk before later changes are merged into it.
@@ -20,9 +20,9 @@ struct FlushSchedule {
     /// changed.
     private var appendedAtTick: UInt64 = 0
     private var stagedMilliseconds: UInt64 = 0
-    /// The start time of the current flush. `restUntilMilliseconds` is the end of the pause after the last flush.
+    /// The start time of the current flush. `pausedUntilMilliseconds` is the end of the pause after the last flush.
     private var flushSinceMilliseconds: UInt64 = 0
-    private var restUntilMilliseconds: UInt64 = 0
+    private var pausedUntilMilliseconds: UInt64 = 0
     /// When the backend's statistics were last requested.
     private var measuredMilliseconds: UInt64 = 0
 
@@ -31,21 +31,21 @@ struct FlushSchedule {
     /// Whether the oldest change has waited long enough, and the flusher's pause is over.
     var isDue: Bool {
         let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
-        return waited >= flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
+        return waited >= flushDelayMilliseconds && nowMilliseconds >= pausedUntilMilliseconds
     }
 
     /// Whether to keep accumulating changes. Under load, a later flush is much cheaper, because its changes share more
     /// pages.
-    var isGathering: Bool {
+    var isAccumulating: Bool {
         let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)
-        return !isQuiet && waited < Self.gatheringMilliseconds && changes * 1_000 >= waited * Self.loadedRate
+        return !isQuiet && waited < Self.accumulationMilliseconds && changes * 1_000 >= waited * Self.loadedRate
     }
 
     var isQuiet: Bool { nowMilliseconds >= stagedMilliseconds + FlushSchedule.quietMilliseconds }
 
     /// Whether the current flush is old enough to be merged with later changes.
-    var mayTakeBack: Bool { nowMilliseconds >= flushSinceMilliseconds + FlushSchedule.stuckMilliseconds }
+    var mayMergeFlush: Bool { nowMilliseconds >= flushSinceMilliseconds + FlushSchedule.stuckMilliseconds }
 
     mutating func tick(nowMilliseconds now: UInt64, appended: UInt64) {
         if nowMilliseconds == 0 { dirtySinceMilliseconds = now }
@@ -63,10 +63,11 @@ struct FlushSchedule {
     mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
 
     /// Records the end of a flush, and schedules the pause after it.
-    /// - Parameter rested: how long the flush paused between its batches, in milliseconds.
-    mutating func finishFlush(rested: UInt64) {
+    /// - Parameter pausedMilliseconds: how long the flush paused between its batches, in milliseconds.
+    mutating func finishFlush(pausedMilliseconds: UInt64) {
         let took = nowMilliseconds - flushSinceMilliseconds
-        restUntilMilliseconds = nowMilliseconds + FlushPacing.rest(afterFlushOf: took, rested: rested)
+        pausedUntilMilliseconds =
+            nowMilliseconds + FlushPacing.rest(afterFlushOf: took, pausedMilliseconds: pausedMilliseconds)
     }
 
     /// Whether the backend's statistics should be refreshed now. Returns `true` at most once a second.

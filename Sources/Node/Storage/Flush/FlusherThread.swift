@@ -15,7 +15,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         var flushed: UInt64 = 0
         var flushes: UInt64 = 0
         /// How long the current or last flush has paused between its batches, in milliseconds.
-        var rested: UInt64 = 0
+        var pausedMilliseconds: UInt64 = 0
         /// The urgency of the current flush.
         var urgency = FlushPacing.Urgency.none
         var error: StorageError?
@@ -91,13 +91,13 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         monitor.update { state in
             state.job = job
             state.urgency = .none
-            state.rested = 0
+            state.pausedMilliseconds = 0
         }
     }
 
     /// Withdraws a job that has failed and is waiting for disk space.
     /// - Returns: `false` if there is no such job, or it is being retried right now.
-    func takeBack() -> Bool {
+    func withdrawJob() -> Bool {
         monitor.update { state in
             guard state.error != nil, state.job != nil else { return false }
             state.job = nil
@@ -111,13 +111,13 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private func elapsed(since start: UInt64) -> Duration { .nanoseconds(clock.monotonicNanoseconds() - start) }
 
     /// Raises the urgency of the current flush. The urgency never decreases.
-    func hurry(_ urgency: FlushPacing.Urgency) {
+    func raiseUrgency(_ urgency: FlushPacing.Urgency) {
         guard monitor.look({ $0.urgency < urgency }) else { return }
         monitor.update { $0.urgency = urgency }
     }
 
     /// How long the last flush paused between its batches, in milliseconds.
-    var rested: UInt64 { monitor.look { $0.rested } }
+    var pausedMilliseconds: UInt64 { monitor.look { $0.pausedMilliseconds } }
 
     func discard(_ generation: OverlayGeneration) {
         monitor.update { $0.discarded.append(generation) }
@@ -203,9 +203,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
         defer { monitor.look { $0.batchSince = nil } }
         do {
-            if job.deletesFirst { try job.applyDeletes(backend, relieve: relieve) }
+            if job.deletesFirst { try job.applyDeletes(backend, freeBallast: freeBallast) }
             var began = clock.monotonicNanoseconds()
-            try job.run(backend, relieve: relieve) { [self] operations in
+            try job.run(backend, freeBallast: freeBallast) { [self] operations in
                 let work = elapsed(since: began)
                 monitor.look { $0.batchSince = nil }
                 // The disk may fill up during a flush, which may take seconds.
@@ -257,8 +257,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     /// Frees ballast for a batch that failed because the disk is full. A batch with values may use the ballast too,
     /// because its last values were accepted before the shortage was known, but it gets only half of the ballast.
-    private func relieve(_ error: StorageError, _ holdsValues: Bool) -> Bool {
-        guard ballast?.give(keepingHalf: holdsValues) == true else { return false }
+    private func freeBallast(_ error: StorageError, _ holdsValues: Bool) -> Bool {
+        guard ballast?.freeSome(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))
         return true
     }
@@ -271,8 +271,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         let milliseconds = FlushPacing.rest(afterMilliseconds: took, part: part, of: whole)
         let began = clock.monotonicNanoseconds()
         _ = monitor.wait(milliseconds: Int(milliseconds)) { $0.urgency > .none || $0.isStopping ? () : nil }
-        let rested = UInt64(max(0, elapsed(since: began) / .milliseconds(1)))
-        monitor.look { $0.rested += rested }
+        let pausedMilliseconds = UInt64(max(0, elapsed(since: began) / .milliseconds(1)))
+        monitor.look { $0.pausedMilliseconds += pausedMilliseconds }
     }
 
     private func end() -> WorkerStep {

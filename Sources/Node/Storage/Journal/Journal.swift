@@ -16,11 +16,11 @@ final class Journal {
     private static let spareLimit = 2
     /// The number of bytes that are filled with zeros after a short write that reaches a part of the segment that was
     /// never written.
-    private static let bytesAhead = 1 << 20
+    private static let zeroFillBytes = 1 << 20
     /// The maximum length of a short write. No zeros follow a longer write, because its sync costs little compared with
     /// writing its bytes.
     private static let shortWrite = 64 << 10
-    private static let zeros = [UInt8](repeating: 0, count: bytesAhead / 4)
+    private static let zeros = [UInt8](repeating: 0, count: zeroFillBytes / 4)
 
     private let files: JournalDirectory
     private let directory: UInt64
@@ -51,13 +51,13 @@ final class Journal {
 
     /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
     /// a torn write can never be mistaken for a frame.
-    /// - Parameter relieve: frees space on a full disk, and returns whether it freed any.
+    /// - Parameter freeBallast: frees space on a full disk, and returns whether it freed any.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,
         reserveLengths: ClosedRange<Int> = Reserves.largest.journalLengths(volume: 0),
         unit: Int = Reserves.standardUnit,
-        clock: NodeClock = .system, relieve: () -> Bool = { false }
+        clock: NodeClock = .system, freeBallast: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
         directory = recovered.directory
@@ -77,7 +77,7 @@ final class Journal {
             } catch {
                 guard error.code == .full else { throw error }
                 // The first failure may have freed space; see `findFile`.
-                if exchange(&isFirstAttempt, with: false) || relieve() { continue }
+                if exchange(&isFirstAttempt, with: false) || freeBallast() { continue }
                 guard !exchange(&mayUseReserve, with: true) else { throw error }
             }
         }
@@ -146,7 +146,7 @@ final class Journal {
             let group = frames.prefix(parts.count)
             hasUnfinishedWrite = true
             try segments[active].file.write(parts, at: segments[active].end)
-            try Journal.writeAhead(of: length, in: &segments[active])
+            try Journal.fillAheadWithZeros(of: length, in: &segments[active])
             let began = clock.monotonicNanoseconds()
             try Journal.sync(segments[active].file)
             syncs += 1
@@ -164,12 +164,12 @@ final class Journal {
     /// Makes later syncs cheap by filling the space ahead with zeros, after a write of `length` bytes at the segment's
     /// end. The first write into preallocated space changes the file system's metadata, and a sync that includes such a
     /// change takes twice as long. Zeros are never a valid frame, whichever part of them survives a crash.
-    private static func writeAhead(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
+    private static func fillAheadWithZeros(of length: Int, in segment: inout JournalSegment) throws(StorageError) {
         let end = segment.end + length
         guard end > segment.written else { return }
         segment.written = end
         guard length <= shortWrite else { return }
-        let goal = min(end + bytesAhead, segment.file.length)
+        let goal = min(end + zeroFillBytes, segment.file.length)
         while segment.written < goal {
             let count = min(zeros.count, goal - segment.written)
             try segment.file.write(count == zeros.count ? zeros : Array(zeros.prefix(count)), at: segment.written)
@@ -318,19 +318,19 @@ final class Journal {
     private func findFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
-        let least: Int = SegmentHeader.length + capacity
-        if least <= segmentBytes, let kept = try takeSpare() { return kept }
+        let minimumLength: Int = SegmentHeader.length + capacity
+        if minimumLength <= segmentBytes, let kept = try takeSpare() { return kept }
         let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
         do throws(StorageError) {
-            return (new, try files.create(new.name, length: max(segmentBytes, least)))
+            return (new, try files.create(new.name, length: max(segmentBytes, minimumLength)))
         } catch  where error.code == .full {
-            if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
+            if mayUseReserve, minimumLength <= reserve.length, let taken = try reserve.take() { return taken }
             // Reuse the freed tail of the previous segment immediately. It may be the part of the reserve that is kept
             // for deletes, which the backend must not get. The margin is for partly used blocks.
-            if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, least) {
+            if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, minimumLength) {
                 return (new, try files.create(new.name, length: rest))
             }
-            let short: Int = max(shortSegment, least)
+            let short: Int = max(shortSegment, minimumLength)
             guard short < segmentBytes else { throw error }
             return (new, try files.create(new.name, length: short))
         }
@@ -357,7 +357,7 @@ final class Journal {
     private func startSegment(number: UInt64, capacity: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
-        let (hadReserve, hadRest) = (reserve.isPresent, hasUnusedTail)
+        let (hadReserve, hadUnusedTail) = (reserve.isPresent, hasUnusedTail)
         let (spare, file) = try findFile(number: number, capacity: capacity, mayUseReserve: mayUseReserve)
         let isReserve: Bool = hadReserve && !reserve.isPresent
         let header = SegmentHeader(
@@ -382,7 +382,7 @@ final class Journal {
                 cause: error.cause, path: error.path)
         }
         // After a restart on a full disk, the unused space of the last segment substitutes for a missing reserve.
-        isInReserve = isReserve || hadRest && !hasUnusedTail && !hadReserve
+        isInReserve = isReserve || hadUnusedTail && !hasUnusedTail && !hadReserve
         hasUnusedTail = false
         segments.append(
             JournalSegment(

@@ -10,38 +10,39 @@ struct JournalPacing: Sendable {
     /// requests in progress.
     static let longestWait = 1_500
     /// The minimum number of entries in the last sync for any wait. With that many, several clients may be waiting.
-    static let load: UInt64 = 4
+    static let minimumEntries: UInt64 = 4
     /// The range of the submitting thread's utilization over which the wait grows from zero to `longestWait`.
-    static let busy = 0.55...0.75
+    static let utilizationRange = 0.55...0.75
     /// The interval between two measurements of the thread's times, in nanoseconds.
     static let interval: UInt64 = 100_000_000
 
     private var entries: UInt64 = 0
     private var occupied: UInt64 = 0
-    private var lookedAt: UInt64 = 0
+    private var measuredAt: UInt64 = 0
     /// The submitting thread's utilization: the fraction of time in which it ran or was ready to run.
-    private(set) var share = 0.0
+    private(set) var utilization = 0.0
 
     /// Records a completed sync of this number of entries.
     mutating func synced(entries: UInt64) { self.entries = entries }
 
-    func isDue(at now: UInt64) -> Bool { now >= lookedAt + JournalPacing.interval }
+    func isDue(at now: UInt64) -> Bool { now >= measuredAt + JournalPacing.interval }
 
     /// Records how long the submitting thread has run or waited for a CPU since it started. Times are in nanoseconds,
     /// from any monotonic clock.
-    mutating func looked(occupied: UInt64, at now: UInt64) {
-        if lookedAt > 0, now > lookedAt, occupied >= self.occupied {
-            share = min(1, Double(occupied - self.occupied) / Double(now - lookedAt))
+    mutating func recordOccupancy(occupied: UInt64, at now: UInt64) {
+        if measuredAt > 0, now > measuredAt, occupied >= self.occupied {
+            utilization = min(1, Double(occupied - self.occupied) / Double(now - measuredAt))
         }
         self.occupied = occupied
-        lookedAt = now
+        measuredAt = now
     }
 
     /// How long the next sync should wait, in microseconds.
     var wait: Int {
-        guard entries >= JournalPacing.load else { return 0 }
-        let busy = JournalPacing.busy
-        let ramp = (share - busy.lowerBound) / (busy.upperBound - busy.lowerBound)
+        guard entries >= JournalPacing.minimumEntries else { return 0 }
+        let utilizationRange = JournalPacing.utilizationRange
+        let ramp =
+            (utilization - utilizationRange.lowerBound) / (utilizationRange.upperBound - utilizationRange.lowerBound)
         return Int(Double(JournalPacing.longestWait) * min(1, max(0, ramp)))
     }
 }

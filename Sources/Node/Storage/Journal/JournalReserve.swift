@@ -13,14 +13,14 @@ struct JournalReserve {
     /// The length that the file should have. It exceeds `length` once the journal has had a write for which `length` is
     /// too short.
     private(set) var wantedLength: Int
-    private let longest: Int
+    private let maximumLength: Int
     private let files: JournalDirectory
     private(set) var isPresent: Bool = false
 
     /// Adopts the reserve file of an earlier process, if its length is in `lengths`.
     init(_ files: JournalDirectory, lengths: ClosedRange<Int>) throws(StorageError) {
         self.files = files
-        longest = lengths.upperBound
+        maximumLength = lengths.upperBound
         length = lengths.lowerBound
         wantedLength = lengths.lowerBound
         for name in try files.names() where name.hasPrefix(Self.name) {
@@ -43,7 +43,7 @@ struct JournalReserve {
 
     /// Raises `wantedLength` if a frame is too large for the reserve. A restore, or a node with a different
     /// configuration file, can bring larger writes than this node expects.
-    mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = longest } }
+    mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = maximumLength } }
 
     /// Checks that the file is still among `names`. An operator may have deleted it to free space.
     mutating func check(against names: [String]) { isPresent = isPresent && names.contains(Self.name) }

@@ -54,15 +54,15 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         /// Whether frames are being written.
         var isBusy = false
         var pacing = JournalPacing()
-        /// The error of the last write. A temporary error (see `passes`) is retried; any other error is permanent.
+        /// The error of the last write. A temporary error (see `isRetryable`) is retried; any other error is permanent.
         var error: StorageError?
 
-        var isPoisoned: Bool { error.map { !JournalThread.passes($0) } ?? false }
+        var isPoisoned: Bool { error.map { !JournalThread.isRetryable($0) } ?? false }
     }
 
     /// Whether the error is temporary: space can be freed on a full disk, and a read-only disk can be remounted.
     /// Nothing was synced, so the outcome is certain.
-    private static func passes(_ error: StorageError) -> Bool { error.code == .full || error.code == .readOnly }
+    private static func isRetryable(_ error: StorageError) -> Bool { error.code == .full || error.code == .readOnly }
 
     private enum Work {
         case write([JournalFrame])
@@ -112,7 +112,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         guard thread != nil, case let now = Clocks.monotonicNanoseconds(), monitor.look({ $0.pacing.isDue(at: now) }),
             let occupied = ThreadOccupancy.nanoseconds()
         else { return }
-        monitor.look { $0.pacing.looked(occupied: occupied, at: now) }
+        monitor.look { $0.pacing.recordOccupancy(occupied: occupied, at: now) }
     }
 
     /// Requests that the thread recycle the segments up to this position when it is idle.
@@ -148,7 +148,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if let applied, monitor.look({ $0.error == nil }) {
             do {
                 try journal.empty(applied: applied)
-            } catch  where JournalThread.passes(error) {
+            } catch  where JournalThread.isRetryable(error) {
                 // There is no space for an empty segment. The only effect is that the next start reads the whole last
                 // segment.
             }
@@ -159,7 +159,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     func step() -> WorkerStep {
         guard !hasEnded else { return .ended }
-        if !unwritten.isEmpty { return writeAgain() }
+        if !unwritten.isEmpty { return retryWrite() }
         waitForMoreEntries()
         let work = monitor.look { state -> Work? in
             if state.isStopping { return .stop }
@@ -190,7 +190,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     /// Retries after the disk was full. Segments whose entries have since been flushed can be reused, which needs no
     /// free disk space.
-    private func writeAgain() -> WorkerStep {
+    private func retryWrite() -> WorkerStep {
         let (isStopping, released) = monitor.look { ($0.isStopping, $0.released.take()) }
         if isStopping { return end() }
         if let released, case .ended = release(released) { return .ended }
@@ -206,14 +206,14 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             // continues.
             monitor.update { $0.isBusy = false }
             return .worked
-        } catch  where JournalThread.passes(error) {
+        } catch  where JournalThread.isRetryable(error) {
             // Bytes that were never synced may be written again, but a failed sync must not be retried.
             let isNew = monitor.update { state -> Bool in
                 defer { state.error = error }
                 return state.error == nil
             }
             if isNew { notify(.journalFull(error)) }
-            return error.code == .full && ballast?.give() == true ? .worked : .retryLater
+            return error.code == .full && ballast?.freeSome() == true ? .worked : .retryLater
         } catch {
             return poison(error)
         }

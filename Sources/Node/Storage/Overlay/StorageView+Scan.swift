@@ -31,7 +31,7 @@ extension StorageView {
     }
 
     private func merged(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
-        let staged = overlaidEntries(request)
+        let staged = unflushedEntries(request)
         if staged.isEmpty { return stored }
         // The result ends where the shorter of the two sources ends, because that source may have further keys.
         let reach = [stored.reach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()

@@ -62,7 +62,7 @@ final class StorageView {
     }
 
     /// Merges the generation of a withdrawn flush back into the active generation.
-    func takeBackFlush() {
+    func cancelFlush() {
         var all = endFlush()
         all.absorb(active)
         active = all
@@ -76,7 +76,7 @@ final class StorageView {
 
     /// Looks the key up in the overlay. `.some(nil)` means that there is no record, and the backend need not be read.
     @inline(__always)
-    private func overlaid(_ partition: Int, _ key: Key) -> OverlayEntry?? {
+    private func overlayLookup(_ partition: Int, _ key: Key) -> OverlayEntry?? {
         if active.partitions[partition].isTouched {
             if let entry = active.partitions[partition].entries[OverlayKey(key)] { return .some(entry) }
             if active.partitions[partition].isWiped { return .some(nil) }
@@ -89,7 +89,7 @@ final class StorageView {
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        switch overlaid(Int(partition.rawValue), key) {
+        switch overlayLookup(Int(partition.rawValue), key) {
         case .some(.some(.record(let record))): record
         case .some: nil
         case nil: try prefetcher.read(partition, key)
@@ -99,7 +99,7 @@ final class StorageView {
     func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         let index = Int(partition.rawValue)
         if let version = versions.version(index, key) { return version }
-        switch overlaid(index, key) {
+        switch overlayLookup(index, key) {
         case .some(.some(.record(let record))): return record.version
         case .some: return nil
         case nil:
@@ -113,12 +113,12 @@ final class StorageView {
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
         guard prefetcher.isSlow || lane == .large, value || versions.version(index, key) == nil else { return true }
-        guard case .none = overlaid(index, key) else { return true }
+        guard case .none = overlayLookup(index, key) else { return true }
         return prefetcher.prefetch(partition, key, value: value, lane: lane)
     }
 
     /// The first `request.limit` unflushed changes in the requested range, in order of keys.
-    func overlaidEntries(_ request: ScanRequest) -> [(key: Key, entry: OverlayEntry)] {
+    func unflushedEntries(_ request: ScanRequest) -> [(key: Key, entry: OverlayEntry)] {
         let index = Int(request.partition.rawValue)
         guard active.partitions[index].isTouched || flushing.partitions[index].isTouched else { return [] }
         let (after, prefix, limit) = (request.after, request.prefix, request.limit)
@@ -127,7 +127,7 @@ final class StorageView {
             let older: [Key] = flushing.indexes[index].keys(after: after, prefix: prefix, limit: limit)
             keys = Array(OverlayIndex.merge(keys[...], older[...]).prefix(limit))
         }
-        return keys.compactMap { key in (overlaid(index, key) ?? nil).map { (key, $0) } }
+        return keys.compactMap { key in (overlayLookup(index, key) ?? nil).map { (key, $0) } }
     }
 
     // MARK: Changes
@@ -213,7 +213,7 @@ final class StorageView {
         active.wipe(index)
     }
 
-    func saveNode(_ name: String, _ bytes: [UInt8]?) {
+    func saveNodeMetadata(_ name: String, _ bytes: [UInt8]?) {
         active.node.updateValue(bytes, forKey: name)
     }
 

@@ -3,8 +3,8 @@
 /// Reads accumulate a debt of the time by which they exceed their allowance, and faster reads pay it off. The effect of
 /// one sample is capped, because a preempted thread looks like a slow disk.
 struct ReadLatency {
-    private static let largestExcess = 2_500_000
-    private static let largestCredit = 500_000
+    private static let maximumExcess = 2_500_000
+    private static let maximumCredit = 500_000
     private static let slowDebt = 9_000_000
     private static let maximumDebt = 20_000_000
     /// The duration at which a single scan proves that the backend is slow. Waiting for more samples would block the
@@ -25,7 +25,7 @@ struct ReadLatency {
     }
 
     private mutating func observe(_ nanoseconds: UInt64, allowed: Int) {
-        let excess = min(max(Int(clamping: nanoseconds) - allowed, -Self.largestCredit), Self.largestExcess)
+        let excess = min(max(Int(clamping: nanoseconds) - allowed, -Self.maximumCredit), Self.maximumExcess)
         debt = min(max(debt + excess, 0), Self.maximumDebt)
         isSlow = isSlow ? debt > 0 : debt > Self.slowDebt
     }

@@ -7,8 +7,8 @@ import KVProtocols
 /// after startup, and then those whose earliest expiry has passed. It pauses much longer than it works, however slow
 /// the backend is.
 ///
-/// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and `rest`;
-/// `thread` is set before `init` returns; all other mutable state is behind the monitor.
+/// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and
+/// `pauseMilliseconds`; `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
@@ -17,10 +17,10 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     }
 
     /// The pause after each page, as a multiple of the time that the page took.
-    private static let restFactor = 20
-    private static let shortestRest = 10
+    private static let pauseFactor = 20
+    private static let minimumPause = 10
     /// The pause between two rounds, needed because a partition with nothing to find is searched quickly.
-    private static let roundRest = 1_000
+    private static let pauseBetweenRounds = 1_000
     private static let page = 128
     /// The page size for backends that examine all keys for each page.
     private static let unorderedPage = BackendLoad.scanRecords
@@ -34,7 +34,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     /// The earliest expiry in the partition's pages so far.
     private var earliest: UInt64 = .max
     /// Milliseconds until the next step.
-    private var rest = shortestRest
+    private var pauseMilliseconds = minimumPause
     /// The search's thread; `nil` if the caller runs the steps.
     private var thread: WorkerThread?
 
@@ -87,8 +87,9 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
             return leavePartition(of: count)
         }
         look(at: result)
-        rest = max(
-            ExpirySearch.shortestRest, Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.restFactor
+        pauseMilliseconds = max(
+            ExpirySearch.minimumPause,
+            Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.pauseFactor
         )
         after = result.isLast ? nil : result.entries.last?.key
         if after == nil {
@@ -100,25 +101,25 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
 
     private func look(at page: ScanPage) {
         let now = clock.wallMilliseconds()
-        var over: [Key] = []
+        var expiredKeys: [Key] = []
         for entry in page.entries {
             guard let record = entry.record, !record.isTombstone, record.expiresAt != 0 else { continue }
             earliest = min(earliest, record.expiresAt)
-            if record.expiresAt <= now { over.append(entry.key) }
+            if record.expiresAt <= now { expiredKeys.append(entry.key) }
         }
-        if !over.isEmpty { report(.expired(PartitionID(UInt16(partition)), over)) }
+        if !expiredKeys.isEmpty { report(.expired(PartitionID(UInt16(partition)), expiredKeys)) }
     }
 
     private func leavePartition(of count: Int) -> WorkerStep {
         after = nil
         partition = (partition + 1) % count
-        if partition == 0 { rest = ExpirySearch.roundRest }
+        if partition == 0 { pauseMilliseconds = ExpirySearch.pauseBetweenRounds }
         return partition == 0 ? .retryLater : .worked
     }
 
     func waitForWork() {}
 
     func waitForRetry() {
-        _ = monitor.wait(milliseconds: rest) { $0.isStopping ? () : nil }
+        _ = monitor.wait(milliseconds: pauseMilliseconds) { $0.isStopping ? () : nil }
     }
 }

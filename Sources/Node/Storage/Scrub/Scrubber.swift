@@ -25,7 +25,7 @@ struct Scrubber {
     /// The fixed cost of reading one record, which is added to its size. It is about the number of bytes that a disk
     /// could have read in the same time, and it limits the records per second.
     static let recordCost = 8 << 10
-    private static let largestPage = 64
+    private static let maximumPageRecords = 64
     private static let retryMilliseconds: UInt64 = 1_000
 
     private let backend: any StorageBackend
@@ -43,7 +43,7 @@ struct Scrubber {
     private var digest: PartitionDigest?
     private var hasBegun = false
     /// The number of entries to read one by one, because the page that contains them could not be read.
-    private var singles = 0
+    private var remainingSingleReads = 0
     /// The average cost of a record on the last page.
     private var meanCost = Scrubber.recordCost
     /// The earliest time at which the rate limit allows further reading.
@@ -82,8 +82,8 @@ struct Scrubber {
         do {
             if !hasBegun { try beginPartition() }
             var cost: Int
-            if singles > 0 {
-                singles -= 1
+            if remainingSingleReads > 0 {
+                remainingSingleReads -= 1
                 cost = try readSingle(now: now)
             } else {
                 cost = try readPage(now: now)
@@ -94,7 +94,7 @@ struct Scrubber {
         } catch {
             guard error.isTemporary else { return .ended }
             // An unavailable store is not evidence of corruption, so the partition is read again later.
-            (hasBegun, after, singles) = (false, nil, 0)
+            (hasBegun, after, remainingSingleReads) = (false, nil, 0)
             readyAt = now + Scrubber.retryMilliseconds
             return .wait(Scrubber.retryMilliseconds)
         }
@@ -106,7 +106,7 @@ struct Scrubber {
 
     /// The number of records that the rate limit allows in an eighth of a second.
     private var pageLimit: Int {
-        min(max(limits.bytesPerSecond / 8 / meanCost, 1), Scrubber.largestPage)
+        min(max(limits.bytesPerSecond / 8 / meanCost, 1), Scrubber.maximumPageRecords)
     }
 
     /// Reads and verifies the next page. Returns its cost in bytes.
@@ -119,7 +119,7 @@ struct Scrubber {
         } catch {
             try throwIfUnavailable(error)
             // Only reading the entries one by one shows which key is corrupt.
-            singles = limit
+            remainingSingleReads = limit
             return 0
         }
         var cost = 0
@@ -144,7 +144,8 @@ struct Scrubber {
         for entry in page.entries where entry.record?.isIntact(for: entry.key) == true {
             do throws(StorageError) {
                 guard try backend.version(id, entry.key) == nil else { continue }
-                let request = ScanRequest(partition: id, after: after, limit: 2 * Scrubber.largestPage, values: false)
+                let request = ScanRequest(
+                    partition: id, after: after, limit: 2 * Scrubber.maximumPageRecords, values: false)
                 report(.unreachable(entry.key, request))
                 return
             } catch {
@@ -256,7 +257,7 @@ struct Scrubber {
         try compareDigests()
         hasBegun = false
         after = nil
-        singles = 0
+        remainingSingleReads = 0
         partition = (partition + 1) % metrics.partitions
         metrics.partitionsDone += 1
         guard metrics.partitionsDone == metrics.partitions else { return }

@@ -23,7 +23,7 @@ public final class Ballast: Sendable {
     }
 
     /// The number of files removed at a time.
-    private static let share = 4
+    private static let filesPerStep = 4
 
     let pieceBytes: Int
     private let disk: any StorageDisk
@@ -31,7 +31,7 @@ public final class Ballast: Sendable {
     /// Held while files are created or removed.
     private let fileMutex = Mutex(())
     private let short = Atomic<Bool>(false)
-    private let halved = Atomic<Bool>(false)
+    private let halfUsed = Atomic<Bool>(false)
     private let presentPieces = Atomic<Int>(0)
     private let missingPieces: Atomic<Int> = Atomic(0)
     private let unflushedLimit = Atomic<Int>(.max)
@@ -49,7 +49,7 @@ public final class Ballast: Sendable {
     public var isShort: Bool { short.load(ordering: .relaxed) }
 
     /// Whether half of the ballast has been used, so that the rest is reserved for deletes.
-    public var isHalved: Bool { halved.load(ordering: .relaxed) }
+    public var isHalfUsed: Bool { halfUsed.load(ordering: .relaxed) }
 
     /// The size of the ballast files that were removed and have not been restored.
     var usedBytes: Int { missingPieces.load(ordering: .relaxed) * pieceBytes }
@@ -88,21 +88,21 @@ public final class Ballast: Sendable {
     /// Frees some of the reserved space, by removing a few ballast files.
     /// - Parameter keepsHalf: set for writes that only consume space, so that half of the ballast is left for deletes.
     /// - Returns: whether any space was freed, so that a retry may succeed.
-    func give(keepingHalf keepsHalf: Bool = false) -> Bool {
+    func freeSome(keepingHalf keepsHalf: Bool = false) -> Bool {
         fileMutex.locked { _ in
             do throws(StorageError) {
                 let pieces = try pieces().sorted()
                 guard !pieces.isEmpty else { return false }
                 let wanted = pieceCount(of: try disk.space(in: directory))
                 let half = wanted / 2
-                let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
+                let removed = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.filesPerStep)
                 // Set even if nothing is left to free, because a node that drops values must report a full disk.
                 short.store(true, ordering: .relaxed)
-                if pieces.count - given.count <= half { halved.store(true, ordering: .relaxed) }
-                guard !given.isEmpty else { return false }
-                missingPieces.store(max(wanted - pieces.count + given.count, 0), ordering: .relaxed)
-                presentPieces.store(pieces.count - given.count, ordering: .relaxed)
-                for name in given { try disk.remove("\(path)/\(name)") }
+                if pieces.count - removed.count <= half { halfUsed.store(true, ordering: .relaxed) }
+                guard !removed.isEmpty else { return false }
+                missingPieces.store(max(wanted - pieces.count + removed.count, 0), ordering: .relaxed)
+                presentPieces.store(pieces.count - removed.count, ordering: .relaxed)
+                for name in removed { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.
                 try disk.syncDirectory(path)
                 return true
@@ -115,14 +115,14 @@ public final class Ballast: Sendable {
 
     /// Runs `body`. If it fails because the disk is full, frees some ballast and retries, for as long as there is
     /// ballast to free.
-    public func relieving<Result>(
+    public func retryingOnFullDisk<Result>(
         keepingHalf keepsHalf: Bool = false, _ body: () throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
         while true {
             do throws(StorageError) {
                 return try body()
             } catch {
-                guard error.code == .full, give(keepingHalf: keepsHalf) else { throw error }
+                guard error.code == .full, freeSome(keepingHalf: keepsHalf) else { throw error }
             }
         }
     }
@@ -149,7 +149,7 @@ public final class Ballast: Sendable {
 
     private func endShortage() {
         short.store(false, ordering: .relaxed)
-        halved.store(false, ordering: .relaxed)
+        halfUsed.store(false, ordering: .relaxed)
     }
 
     /// Detects ballast that an earlier process used and could not restore. Must be called when the data directory is
@@ -163,7 +163,7 @@ public final class Ballast: Sendable {
             guard count < wanted else { return }
             short.store(true, ordering: .relaxed)
             missingPieces.store(wanted - count, ordering: .relaxed)
-            halved.store(count <= wanted / 2, ordering: .relaxed)
+            halfUsed.store(count <= wanted / 2, ordering: .relaxed)
             fill()
         } catch {
             // The first write that needs space will find out whether there is any.
@@ -180,10 +180,10 @@ public final class Ballast: Sendable {
     /// Creates the missing files if there is enough space. Returns whether all files exist.
     private func makePieces(_ count: Int, _ diskSpace: DiskSpace) throws(StorageError) -> Bool {
         let wanted = (0..<count).map { "piece-\($0 + 10)" }
-        let there = Set(try pieces())
+        let existing = Set(try pieces())
         // These files are left from an interrupted call, or from when the disk was larger.
-        for name in there.subtracting(wanted) { try disk.remove("\(path)/\(name)") }
-        let missing = wanted.filter { !there.contains($0) }
+        for name in existing.subtracting(wanted) { try disk.remove("\(path)/\(name)") }
+        let missing = wanted.filter { !existing.contains($0) }
         guard !missing.isEmpty else { return true }
         guard diskSpace.bytes >= UInt64(2 * wanted.count * pieceBytes), diskSpace.files >= UInt64(2 * wanted.count)
         else {

@@ -13,10 +13,10 @@ package struct FreeSpace: Hashable, Sendable {
     var allocated = 0
     /// How many more bytes of values the journal's reserve can hold; `nil` if there is no reserve.
     var journalReserve: Int?
-    /// The capacity of the journal's reserve. `takenWhileFull` is the size of the writes that the journal has accepted
-    /// since the disk became full.
+    /// The capacity of the journal's reserve. `acceptedWhileFull` is the size of the writes that the journal has
+    /// accepted since the disk became full.
     var reserveCapacity = 0
-    var takenWhileFull = 0
+    var acceptedWhileFull = 0
     /// The full size of the ballast. `ballastFile` is the size of one of its files.
     var ballast: Int
     var ballastFile: Int
@@ -51,6 +51,6 @@ package struct FreeSpace: Hashable, Sendable {
         let capacity = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
         // Only deletes can free the space to flush these values, and a large number of deletes also needs the ordinary
         // segments.
-        return min(capacity - unwritten, max(reserveCapacity - takenWhileFull, usable / 2 - unflushed))
+        return min(capacity - unwritten, max(reserveCapacity - acceptedWhileFull, usable / 2 - unflushed))
     }
 }

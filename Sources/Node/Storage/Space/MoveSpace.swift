@@ -5,7 +5,7 @@ struct MoveSpace {
     private var stagedAtRequest: Int = 0
     private var stagedAtResult: Int = 0
     /// The space needed by the largest message that did not fit.
-    private var lacking: Int = 0
+    private var rejectedBytes: Int = 0
 
     mutating func noteMeasurement(staged: Int) {
         stagedAtResult = stagedAtRequest
@@ -24,13 +24,13 @@ struct MoveSpace {
     mutating func admits(_ size: Int, available: Int, in space: FreeSpace, staged: Int) -> Bool {
         // The records are temporarily in both the journal and the backend.
         let needed: Int = 2 * size
-        if available <= needed { lacking = max(lacking, needed) }
+        if available <= needed { rejectedBytes = max(rejectedBytes, needed) }
         return available > needed + uncertainty(in: space, staged: staged)
     }
 
     /// The bytes available to moves. The result is 0 while a message cannot be admitted, which makes the controller
     /// abandon that move.
-    func usable(of available: Int) -> Int { max(0, available - lacking) }
+    func usable(of available: Int) -> Int { max(0, available - rejectedBytes) }
 
     /// How much more space than estimated the writes since the last measurement may have used. They need space in both
     /// the journal and the backend, and may have filled the backend's free pages.

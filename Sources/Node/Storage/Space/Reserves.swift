@@ -39,7 +39,7 @@ package struct Reserves: Hashable, Sendable {
     /// - Parameter volume: the size of the volume; 0 if unknown.
     static func disk(configured: Int, volume: UInt64) -> UInt64 {
         let bytes = UInt64(max(0, configured))
-        return configured == DiskReserve.standardBytes && volume > 0 ? min(bytes, volume / 8) : bytes
+        return configured == DiskReserve.defaultBytes && volume > 0 ? min(bytes, volume / 8) : bytes
     }
 
     /// The number of ballast files: as many as fill a sixteenth of the volume, but at least 4 and at most 32.

@@ -60,7 +60,7 @@ package struct SpacePolicy: Hashable, Sendable {
     /// Whether the backend currently accepts no writes.
     package var isFlushBlocked = false
     /// Whether half of the ballast is used up, so that the rest is for deletes.
-    package var takesDeletesOnly = false
+    package var acceptsDeletesOnly = false
     /// The disk's free space; `nil` if the disk does not report its size, or if the write is too small for the free
     /// space to matter.
     package var space: FreeSpace?
@@ -90,7 +90,7 @@ package struct SpacePolicy: Hashable, Sendable {
         if disk == .corrupt { return .corrupt }
         if buffer == .farOver, disk != .low || bytes > 0 { return .overloaded }
         guard bytes > 0 else { return .accept }
-        if takesDeletesOnly { return .full }
+        if acceptsDeletesOnly { return .full }
         if backlog == .farOver { return .delay }
         if space?.holds(bytes) != false { return .accept }
         return backlog == .over ? .delay : .full

@@ -98,7 +98,8 @@ enum ListCommands {
         guard let tree = try TreeCollection.open(arguments[1], as: .list, context)?.tree() else {
             return options.count == nil ? .null : .array([])
         }
-        let range = options.isReversed ? tree.ranks.suffix(options.length) : tree.ranks.prefix(options.length)
+        let range =
+            options.isReversed ? tree.ranks.suffix(options.maximumLength) : tree.ranks.prefix(options.maximumLength)
         let limit = min(options.skipped, tree.count) + min(options.count ?? 1, tree.count)
         let found = try tree.ranks(of: arguments[2], in: range, reversed: options.isReversed, limit: limit)
             .dropFirst(options.skipped).map(Reply.count)
@@ -127,7 +128,7 @@ private struct PositionOptions {
     /// The COUNT option. Without it, this is `nil` and the reply is not an array.
     private(set) var count: Int?
     /// The number of elements to examine.
-    private(set) var length = Int.max
+    private(set) var maximumLength = Int.max
 
     init(_ arguments: ArraySlice<Bytes>) throws {
         var rest = arguments
@@ -144,7 +145,7 @@ private struct PositionOptions {
                 isReversed = rank < 0
                 skipped = Int(abs(rank)) - 1
             case "count": count = try Self.limit(value, "COUNT")
-            case "maxlen": length = try Self.limit(value, "MAXLEN")
+            case "maxlen": maximumLength = try Self.limit(value, "MAXLEN")
             default: throw CommandError.syntax
             }
         }

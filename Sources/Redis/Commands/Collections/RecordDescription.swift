@@ -5,7 +5,7 @@ package struct RecordDescription: Hashable, Sendable {
     package static let maximumElements = 20
     private static let maximumTextBytes = 200
     /// The maximum number of strings in a row: a stream entry's ID and ten fields with their values.
-    private static let maximumTexts = 21
+    private static let maximumRowStrings = 21
 
     /// One line, such as `Redis list, 3 elements`.
     package private(set) var summary: String
@@ -56,7 +56,7 @@ package struct RecordDescription: Hashable, Sendable {
         switch try? preview.next() {
         case .elements(let rows):
             elements = rows.map {
-                $0.prefix(Self.maximumTexts).map(Self.text) + ($0.count > Self.maximumTexts ? ["…"] : [])
+                $0.prefix(Self.maximumRowStrings).map(Self.text) + ($0.count > Self.maximumRowStrings ? ["…"] : [])
             }
             return true
         case .needs(let page): (needs, isInconsistent) = (page, false)

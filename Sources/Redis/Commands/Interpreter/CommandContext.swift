@@ -29,7 +29,7 @@ package final class CommandContext {
     private static let framingBytes = 12
     /// The argument count above which `call` prefetches a command's keys. A group commit loads the keys of shorter
     /// commands before it starts.
-    private static let manyArguments: Int = 256
+    private static let prefetchThreshold: Int = 256
 
     package let keyspace: Keyspace
     package let environment: any CommandEnvironment
@@ -53,7 +53,7 @@ package final class CommandContext {
     package private(set) var pendingWait: Wait?
     package private(set) var continuation: Bytes?
     private var publishedBytes = 0
-    private var storesOfRemovals = 0
+    private var removalStoreCount = 0
     /// The number of publications when the last command started. Like the savepoint of the records, this savepoint does
     /// not nest.
     private var earlierPublications: Int = 0
@@ -72,7 +72,7 @@ package final class CommandContext {
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
     /// Whether only commands with the flag `removal` have stored records.
-    package var onlyRemoves: Bool { storesOfRemovals == keyspace.records.unitStores }
+    package var onlyRemoves: Bool { removalStoreCount == keyspace.records.requestStoreCount }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
@@ -82,13 +82,15 @@ package final class CommandContext {
         }
         keyspace.records.beginCommand()
         earlierPublications = keyspace.outbox.count
-        let earlierStores = keyspace.records.unitStores
+        let earlierStores = keyspace.records.requestStoreCount
         defer {
-            if command.flags.contains(.removal) { storesOfRemovals += keyspace.records.unitStores - earlierStores }
+            if command.flags.contains(.removal) {
+                removalStoreCount += keyspace.records.requestStoreCount - earlierStores
+            }
         }
         try budget.spend(arguments.reduce(Work.edit) { $0 + Work.value + $1.count / 2 })
         do {
-            if arguments.count > Self.manyArguments { try prefetchKeys(of: command, arguments) }
+            if arguments.count > Self.prefetchThreshold { try prefetchKeys(of: command, arguments) }
             let reply = try handler(arguments, self)
             // Charge for encoding the reply, or for passing it to a script.
             let size = reply.size
@@ -97,7 +99,7 @@ package final class CommandContext {
         } catch let error as CommandError {
             keyspace.records.rollBackCommand()
             keyspace.outbox.rollBack(to: earlierPublications)
-            keyspace.forgetRoot()
+            keyspace.invalidateRootCache()
             return error.reply
         }
     }

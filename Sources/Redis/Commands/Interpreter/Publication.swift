@@ -10,7 +10,7 @@ package enum Publication: Sendable {
     package static let maximumBytes: Int = 64 << 20
 
     /// Whether a channel or pattern starts with the prefix of the keyspace event channels.
-    package static func namesEvents(_ name: Bytes) -> Bool { name.starts(with: "__key".utf8) }
+    package static func hasEventPrefix(_ name: Bytes) -> Bool { name.starts(with: "__key".utf8) }
 
     package var isEvent: Bool { if case .event = self { true } else { false } }
 

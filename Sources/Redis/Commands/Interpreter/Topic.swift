@@ -4,15 +4,15 @@ import KVProtocols
 package struct Topic: Hashable, Sendable {
     /// The hash of `name`. It is computed only once, because a subscription is looked up in several tables on the event
     /// loop.
-    private let digest: UInt64
+    private let nameHash: UInt64
     package let name: Bytes
     package let isPattern: Bool
 
     package init(_ name: Bytes, isPattern: Bool) {
-        digest = Key(unchecked: name).code
+        nameHash = Key(unchecked: name).code
         self.name = name
         self.isPattern = isPattern
     }
 
-    package func hash(into hasher: inout Hasher) { hasher.combine(digest) }
+    package func hash(into hasher: inout Hasher) { hasher.combine(nameHash) }
 }

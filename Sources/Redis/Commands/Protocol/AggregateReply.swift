@@ -9,7 +9,7 @@ struct AggregateReply {
     }
 
     /// The encoded length of an empty bulk string.
-    private static let shortestValue = 6
+    private static let minimumValueBytes = 6
 
     private let kind: Kind
     private let budget: RequestBudget
@@ -25,7 +25,7 @@ struct AggregateReply {
         budget = context.budget
         version = context.version
         isEncoded = context.encodesReplies
-        try CommandAbort.checkReply(size: count * Self.shortestValue)
+        try CommandAbort.checkReply(size: count * Self.minimumValueBytes)
         try budget.spend(count * Work.value)
         guard isEncoded else { return }
         switch (kind, version) {

@@ -3,13 +3,17 @@ import KVProtocols
 /// EVAL and SCRIPT. Each script is a record whose value is its text, so EVALSHA works after a failover.
 enum ScriptCommands {
     static let all = [
-        Command("eval", -3, flags, keys: .counted(at: 2)) { try evaluate($0, $1, isReadOnly: false, find: define) },
-        Command("eval_ro", -3, flags, keys: .counted(at: 2)) { try evaluate($0, $1, isReadOnly: true, find: define) },
+        Command("eval", -3, flags, keys: .counted(at: 2)) {
+            try evaluate($0, $1, isReadOnly: false, find: compileAndStore)
+        },
+        Command("eval_ro", -3, flags, keys: .counted(at: 2)) {
+            try evaluate($0, $1, isReadOnly: true, find: compileAndStore)
+        },
         Command("evalsha", -3, flags, keys: .counted(at: 2)) { try evaluateStored($0, $1, isReadOnly: false) },
         Command("evalsha_ro", -3, flags.subtracting(.mayWrite), keys: .counted(at: 2)) {
             try evaluateStored($0, $1, isReadOnly: true)
         },
-        Command("script", -2, flags, manage),
+        Command("script", -2, flags, runSubcommand),
     ]
 
     private static let flags: Command.Flags = [.mayWrite, .long, .noScript]
@@ -42,10 +46,10 @@ enum ScriptCommands {
     }
 
     /// Compiles the script of an EVAL, and stores it if possible.
-    private static func define(_ text: Bytes, _ context: CommandContext) throws -> Script {
+    private static func compileAndStore(_ text: Bytes, _ context: CommandContext) throws -> Script {
         let script = try compile(text, context)
         let key = try context.keyspace.scriptKey(script.digest)
-        let isDiskFull = context.keyspace.reclaimsImmediately
+        let isDiskFull = context.keyspace.isFullDiskMode
         if try context.keyspace.useScript(at: key) != text, context.mayWrite, !isDiskFull,
             text.count <= context.limits.valueBytes
         {
@@ -88,7 +92,7 @@ enum ScriptCommands {
 
     // MARK: SCRIPT
 
-    private static func manage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+    private static func runSubcommand(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         switch (arguments[1].keyword, arguments.count) {
         case ("load", 3): return try load(arguments[2], context)
         case ("exists", 3...): return .array(try arguments[2...].map { .count(try stored($0, context) == nil ? 0 : 1) })

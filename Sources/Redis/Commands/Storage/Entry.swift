@@ -62,7 +62,7 @@ package struct Entry: Hashable, Sendable {
     package var pageCount = 0
     /// The due time of the reclaim task for the collection's expiry, which identifies that task; 0 if there is none. It
     /// cannot be derived from `expiresAt`, which a restore shifts slightly.
-    var expiryTask: UInt64 = 0
+    var expiryTaskDue: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
         self.type = type
@@ -83,7 +83,7 @@ package struct Entry: Hashable, Sendable {
             tree = try reader.varint()
             pageCount = try reader.count()
         }
-        if pageCount > 0 { expiryTask = try reader.varint() }
+        if pageCount > 0 { expiryTaskDue = try reader.varint() }
         payload = try reader.take(reader.remaining)
     }
 
@@ -106,7 +106,7 @@ package struct Entry: Hashable, Sendable {
             bytes.appendCount(count)
             bytes.appendVarint(tree)
             bytes.appendCount(pageCount)
-            if pageCount > 0 { bytes.appendVarint(expiryTask) }
+            if pageCount > 0 { bytes.appendVarint(expiryTaskDue) }
         }
         bytes += payload
         return RecordSet.Value(bytes, expiresAt: expiresAt)

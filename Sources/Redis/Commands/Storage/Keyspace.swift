@@ -13,7 +13,7 @@ package final class Keyspace {
     package var level: Int = ClusterLevel.newest
     /// Whether this group commit runs for a full disk, which accepts only deletes. Each request must then finish with
     /// `UnrecordedGarbage(replacingTasksOf:)`.
-    package var reclaimsImmediately = false
+    package var isFullDiskMode = false
     /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
     package var storesTasksOnFullDisk = false
     /// Whether the leader's replica has every committed record. A write that replaces a plain string or nothing then
@@ -24,9 +24,9 @@ package final class Keyspace {
     /// The trees that become garbage if this group commit succeeds.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// The earliest due time of the reclaim tasks that were written, in milliseconds since 1970.
-    package private(set) var earliestTask: UInt64?
+    package private(set) var earliestTaskDue: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
-    package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
+    package private(set) var changedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     /// The root's record before this group commit, once `loadRoot` has read it.
     package private(set) var initialRoot: Bytes?
     /// Whether any client may be subscribed. If not, keyspace events are not collected.
@@ -74,7 +74,7 @@ package final class Keyspace {
         let isBlind: Bool = try allowsBlindWrites && records.peek(name).map { Envelope.isPresent(in: $0.bytes) } != true
         let old = isBlind ? nil : try head(at: name)
         var entry = entry
-        entry.expiryTask = entry.expiresAt
+        entry.expiryTaskDue = entry.expiresAt
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
         let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
         if isBlind, reports(.expired) { try records.compareIfExpired(name) }
@@ -90,9 +90,9 @@ package final class Keyspace {
     }
 
     private func noteChange(of key: Bytes, in database: Int, type: ValueType) throws {
-        guard storedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
+        guard changedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
         try budget.keep(Footprint.slots + Footprint.of(key))
-        storedCollections.append((database, key, type))
+        changedCollections.append((database, key, type))
     }
 
     /// Deletes the key, and returns whether it existed. This takes O(1), because pages are reclaimed in the background.
@@ -217,8 +217,8 @@ package final class Keyspace {
     /// an expired head without running a command.
     private func moveExpiryTask(of name: Key, from old: Entry?, to new: Entry?) throws {
         let task: (Entry?) -> ReclaimTask? = { entry in
-            guard let entry, entry.pageCount > 0, entry.expiryTask != 0 else { return nil }
-            return ReclaimTask(.tree, id: entry.tree, due: entry.expiryTask, owner: name.bytes)
+            guard let entry, entry.pageCount > 0, entry.expiryTaskDue != 0 else { return nil }
+            return ReclaimTask(.tree, id: entry.tree, due: entry.expiryTaskDue, owner: name.bytes)
         }
         let (before, after) = (task(old), task(new))
         guard before != after else { return }
@@ -228,8 +228,8 @@ package final class Keyspace {
 
     func schedule(_ task: ReclaimTask) throws {
         try records.put(task.key(in: layout), task.stored)
-        earliestTask = min(earliestTask ?? .max, task.due)
-        if reclaimsImmediately, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
+        earliestTaskDue = min(earliestTaskDue ?? .max, task.due)
+        if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
     }
 
     /// Returns the due reclaim tasks for trees that were scheduled on a full disk since the last call, including tasks
@@ -285,7 +285,7 @@ package final class Keyspace {
     }
 
     /// Discards the cached root. Must be called after a rollback, which may have undone a change to the root.
-    package func forgetRoot() { cachedRoot = nil }
+    package func invalidateRootCache() { cachedRoot = nil }
 
     func root() throws -> Root {
         if let cachedRoot { return cachedRoot.root }
@@ -307,7 +307,7 @@ package final class Keyspace {
     }
 
     private func save(_ root: Root) throws {
-        forgetRoot()
+        invalidateRootCache()
         try records.put(layout.root, RecordSet.Value(root.stored))
     }
 }

@@ -31,7 +31,7 @@ package struct Reclaimer {
             return false
         }
         guard unrecorded.tasks.isEmpty else {
-            try keyspace.reclaimsImmediately ? deleteUnrecorded(in: keyspace) : recordTasks(in: keyspace)
+            try keyspace.isFullDiskMode ? deleteUnrecorded(in: keyspace) : recordTasks(in: keyspace)
             return true
         }
         let hasMore = try workOnQueue(in: keyspace)
@@ -70,11 +70,11 @@ package struct Reclaimer {
             nextDue = min(nextDue ?? .max, due)
         }
         // Deleting a space adds tasks for its collections.
-        return lastTask != nil || keyspace.earliestTask.map { $0 <= records.now } == true
+        return lastTask != nil || keyspace.earliestTaskDue.map { $0 <= records.now } == true
     }
 
     private func isFull(_ records: RecordSet) -> Bool {
-        records.namedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
+        records.touchedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
     }
 
     /// Processes the task at `key`. Returns whether the pass can move on to the next task.
@@ -132,7 +132,7 @@ package struct Reclaimer {
                 return .obsolete
             }
             guard let head = try keyspace.head(at: owner), head.tree == task.id else { return .garbage }
-            return head.expiresAt != 0 && head.expiryTask == task.due ? .early(until: head.expiresAt) : .obsolete
+            return head.expiresAt != 0 && head.expiryTaskDue == task.due ? .early(until: head.expiresAt) : .obsolete
         }
     }
 }

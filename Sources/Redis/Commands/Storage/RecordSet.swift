@@ -74,7 +74,7 @@ package final class RecordSet {
     private var slots: [Slot] = []
     private var undo: [(index: Int, value: Value?, wasWritten: Bool)] = []
     /// The position in `undo` at which the current command started.
-    private var command = 0
+    private var commandSavepoint = 0
     private var replacedBytes = 0
     private var usage = Usage()
     private var baseline = Usage()
@@ -232,7 +232,7 @@ package final class RecordSet {
             index = try add(key, nil)
             unread.insert(index)
         }
-        try forgetLongValue(at: index)
+        try evictLongValue(at: index)
         let bytesBefore = usage.writtenBytes
         if value != nil { usage.stores += 1 }
         undo.append((index, slots[index].value, slots[index].isWritten))
@@ -252,7 +252,7 @@ package final class RecordSet {
 
     /// Evicts a long value that was neither compared nor written, so that overwriting it does not keep the old and the
     /// new value in memory. The old value can be read again after a rollback.
-    private func forgetLongValue(at index: Int) throws {
+    private func evictLongValue(at index: Int) throws {
         let slot: Slot = slots[index]
         guard !slot.isWritten, !slot.isCompared, let length = slot.value?.bytes.count, length > 16 << 10 else { return }
         slots[index] = Slot()
@@ -276,43 +276,43 @@ package final class RecordSet {
     // MARK: Limits and rollback
 
     /// Starts a command, transaction or script: the limits apply from here, and earlier writes become final.
-    package func beginUnit() {
+    package func beginNextRequest() {
         undo.removeAll(keepingCapacity: true)
-        (baseline, replacedBytes, command) = (usage, 0, 0)
+        (baseline, replacedBytes, commandSavepoint) = (usage, 0, 0)
         budget.beginRequest()
     }
 
     /// Starts a single command. It replaces the previous command's savepoint.
     package func beginCommand() {
-        command = undo.count
+        commandSavepoint = undo.count
         budget.beginCommand()
     }
 
     /// Discards the writes since `beginCommand`. Reads remain, because the reply depends on them.
-    package func rollBackCommand() { rollBack(to: command) }
+    package func rollBackCommand() { rollBack(to: commandSavepoint) }
 
-    /// Discards the writes since `beginUnit`.
-    package func rollBackUnit() { rollBack(to: 0) }
+    /// Discards the writes since `beginNextRequest`.
+    package func rollBackRequest() { rollBack(to: 0) }
 
-    /// Whether anything was written since `beginUnit`.
-    package var hasUnitWritten: Bool { !undo.isEmpty }
+    /// Whether anything was written since `beginNextRequest`.
+    package var hasRequestWritten: Bool { !undo.isEmpty }
 
-    /// Whether the writes since `beginUnit` include anything but deletes and the values that `isExempt` accepts.
-    package func hasUnitStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
+    /// Whether the writes since `beginNextRequest` include anything but deletes and the values that `isExempt` accepts.
+    package func hasRequestStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
         undo.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
     }
 
-    /// The number of values stored since `beginUnit`, including values that were rolled back.
-    var unitStores: Int { usage.stores - baseline.stores }
+    /// The number of values stored since `beginNextRequest`, including values that were rolled back.
+    var requestStoreCount: Int { usage.stores - baseline.stores }
 
-    /// How many more records may be written before the next `beginUnit`.
+    /// How many more records may be written before the next `beginNextRequest`.
     var remainingWrites: Int { limits.writtenRecords - (usage.written - baseline.written) }
 
     private func rollBack(to position: Int) {
         while undo.count > position, let last = undo.popLast() {
             set(last.index, last.value, isWritten: last.wasWritten)
         }
-        command = min(command, position)
+        commandSavepoint = min(commandSavepoint, position)
     }
 
     /// Keeps only the oldest undo entry of each record, separately before and after the command's savepoint. A loop
@@ -320,16 +320,16 @@ package final class RecordSet {
     private func compactUndo() throws {
         try budget.spend(undo.count * Work.step)
         var seen: Set<Int> = []
-        let earlier = undo[..<command].filter { seen.insert($0.index).inserted }
+        let earlier = undo[..<commandSavepoint].filter { seen.insert($0.index).inserted }
         seen = []
-        undo = earlier + undo[command...].filter { seen.insert($0.index).inserted }
-        (command, replacedBytes) = (earlier.count, 0)
+        undo = earlier + undo[commandSavepoint...].filter { seen.insert($0.index).inserted }
+        (commandSavepoint, replacedBytes) = (earlier.count, 0)
     }
 
     // MARK: Results
 
     /// An upper bound on the number of records that the transaction compares or writes.
-    package var namedRecords: Int { usage.compared + usage.written }
+    package var touchedRecords: Int { usage.compared + usage.written }
     package var writtenRecords: Int { usage.written }
     package var writtenBytes: Int { usage.writtenBytes }
     package var readBytes: Int { usage.readBytes }

@@ -16,20 +16,20 @@ enum CardinalityEstimate {
     }
 
     /// Corrects for the fraction of registers that are zero.
-    private static func sigma(_ share: Double) -> Double {
-        guard share < 1 else { return .infinity }
-        var (power, weight): (Double, Double) = (share, 0.5)
-        return series(from: share) {
+    private static func sigma(_ fraction: Double) -> Double {
+        guard fraction < 1 else { return .infinity }
+        var (power, weight): (Double, Double) = (fraction, 0.5)
+        return series(from: fraction) {
             (power, weight) = (power * power, weight * 2)
             return power * weight
         }
     }
 
     /// Corrects for the saturated registers, given the fraction of registers that are not saturated.
-    private static func tau(_ share: Double) -> Double {
-        guard share > 0, share < 1 else { return 0 }
-        var (root, weight): (Double, Double) = (share, 1)
-        let sum: Double = series(from: 1 - share) {
+    private static func tau(_ fraction: Double) -> Double {
+        guard fraction > 0, fraction < 1 else { return 0 }
+        var (root, weight): (Double, Double) = (fraction, 1)
+        let sum: Double = series(from: 1 - fraction) {
             (root, weight) = (root.squareRoot(), weight / 2)
             return -(1 - root) * (1 - root) * weight
         }

@@ -27,7 +27,7 @@ final class BlockedCommands {
 
     /// How many milliseconds beyond the timeout to keep retrying a pop whose outcome is unknown. Giving up could lose
     /// the popped element, and these clients expect to wait.
-    private static let patience: UInt64 = 30_000
+    private static let unknownOutcomeTimeout: UInt64 = 30_000
 
     /// The limit on the total size of one read-only token's blocked commands. The executor tracks each of their keys,
     /// and a write to a key reruns all commands that wait for that key.
@@ -38,7 +38,7 @@ final class BlockedCommands {
 
     private let messageSender: MessageSender
     private let submit: (Submission) -> Void
-    private var all: [UInt64: Blocked] = [:]
+    private var commands: [UInt64: Blocked] = [:]
     private var chargedBytes: [String: Int] = [:]
     private var lastID: UInt64 = 0
     private var nextExpiry = UInt64.max
@@ -50,14 +50,14 @@ final class BlockedCommands {
     }
 
     /// The number of commands that have found their keys empty.
-    var count: Int { all.values.count { $0.expiresAt != nil } }
+    var count: Int { commands.values.count { $0.expiresAt != nil } }
 
     /// Starts a blocking command, and returns its ID for `cancel`.
     func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
         lastID += 1
         let blocked = Blocked(request, id: lastID, now: messageSender.host.now, completion: completion)
         blocked.client = client
-        all[lastID] = blocked
+        commands[lastID] = blocked
         attempt(blocked)
         return lastID
     }
@@ -68,12 +68,12 @@ final class BlockedCommands {
     }
 
     func interrupt(_ id: UInt64) {
-        all[id]?.expiresAt = 0
-        if all[id] != nil { wake(id) }
+        commands[id]?.expiresAt = 0
+        if commands[id] != nil { wake(id) }
     }
 
     func wake(_ id: UInt64) {
-        guard let blocked = all[id] else { return messageSender.cancelledWaiters.append(id) }
+        guard let blocked = commands[id] else { return messageSender.cancelledWaiters.append(id) }
         if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
     }
 
@@ -85,8 +85,8 @@ final class BlockedCommands {
     }
 
     /// Fails the commands that have no attempt in progress, so that their clients can switch to another node.
-    func release() {
-        for id in all.filter({ $0.value.attempt == nil }).keys.sorted() {
+    func failWaiting() {
+        for id in commands.filter({ $0.value.attempt == nil }).keys.sorted() {
             messageSender.cancelledWaiters.append(id)
             remove(id)?.completion(.failed(.unavailable))
         }
@@ -95,14 +95,14 @@ final class BlockedCommands {
     func advance(now: UInt64) {
         if now >= nextExpiry {
             retry { now >= $0.expiresAt ?? .max }
-            nextExpiry = all.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
+            nextExpiry = commands.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
         }
         if nextExpiry != .max { messageSender.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
     }
 
     @discardableResult
     private func remove(_ id: UInt64) -> Blocked? {
-        guard let blocked = all.removeValue(forKey: id) else { return nil }
+        guard let blocked = commands.removeValue(forKey: id) else { return nil }
         if blocked.chargedBytes > 0 { chargedBytes[blocked.client.token, default: 0] -= blocked.chargedBytes }
         return blocked
     }
@@ -118,7 +118,7 @@ final class BlockedCommands {
     }
 
     private func retry(where isIncluded: (Blocked) -> Bool) {
-        let due = all.values.filter { $0.attempt == nil && isIncluded($0) }
+        let due = commands.values.filter { $0.attempt == nil && isIncluded($0) }
         for blocked in due.sorted(by: { $0.waiter.id < $1.waiter.id }) { attempt(blocked) }
     }
 
@@ -130,7 +130,8 @@ final class BlockedCommands {
         blocked.isWoken = false
         let deadline = now + messageSender.settings.timeout
         let submission = Submission(
-            [blocked.request], from: blocked.client, deadline: deadline, finalDeadline: deadline + Self.patience
+            [blocked.request], from: blocked.client, deadline: deadline,
+            finalDeadline: deadline + Self.unknownOutcomeTimeout
         ) {
             [self] in receive($0, for: blocked)
         }

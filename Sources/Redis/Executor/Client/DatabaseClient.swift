@@ -41,8 +41,8 @@ package final class DatabaseClient {
 
     /// How many milliseconds a read may wait beyond the timeout. Repeating a read is harmless, so a slow read need not
     /// fail before the client's own timeout.
-    private static let readPatience: UInt64 = 30_000
-    private static let pollPause: UInt64 = 20
+    private static let extraReadTimeout: UInt64 = 30_000
+    private static let pollRetryDelay: UInt64 = 20
     private static let rememberedSessions = 64
 
     package let subscriptions = Subscriptions()
@@ -128,7 +128,7 @@ package final class DatabaseClient {
     /// - Parameter completion: called after the first success or timeout.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
         guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
-        let ticket: SubscriptionBarrier.Ticket = barrier.raise(
+        let ticket: SubscriptionBarrier.Ticket = barrier.addTicket(
             until: messageSender.host.now + messageSender.settings.timeout / 3)
         report(topics[...]) { [messageSender] in
             ticket.isAnnounced = true
@@ -142,7 +142,7 @@ package final class DatabaseClient {
         let first: [Topic] = Array(topics.prefix(1_000))
         _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
             guard case .failed = result else { return report(topics.dropFirst(first.count), completion: completion) }
-            subscriptions.loseEvents(of: topics)
+            subscriptions.disconnectEventSubscribers(of: topics)
             for topic in topics where unannounced.insert(topic).inserted { unannouncedBytes += topic.bytes }
             completion()
         }
@@ -169,7 +169,7 @@ package final class DatabaseClient {
     /// Stops polling, and fails the blocked commands. Call it repeatedly until `isIdle`.
     package func stop() {
         isStopped = true
-        blocked.release()
+        blocked.failWaiting()
     }
 
     private func enqueue(
@@ -179,7 +179,7 @@ package final class DatabaseClient {
             messageSender.host.now + messageSender.settings.timeout, requests.contains(where: \.mayWrite)
         )
         let submission = Submission(
-            requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
+            requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.extraReadTimeout),
             completion: completion)
         if isWrite { barrier.add(submission) } else { reads.add(submission) }
         return submission
@@ -197,26 +197,26 @@ package final class DatabaseClient {
                 messageSender.host.schedule(after: 0)
                 onPoll()
             }
-            guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
-                nextPoll = messageSender.host.now + Self.pollPause
+            guard case .response(let bytes) = reply, let pollReply = try? PollReply(decoding: bytes) else {
+                nextPoll = messageSender.host.now + Self.pollRetryDelay
                 // `.overloaded` comes from a leader that is busy with a long request, so keep the list.
                 if reply != .refused(.overloaded) { listeners = [] }
                 return
             }
-            (nextPoll, listeners) = (0, news.listeners)
-            receive(news)
+            (nextPoll, listeners) = (0, pollReply.listeners)
+            receive(pollReply)
         }
     }
 
-    private func receive(_ news: PollReply) {
+    private func receive(_ pollReply: PollReply) {
         var reportedEnd: LeadershipEnd?
-        if news.session != session {
+        if pollReply.session != session {
             earlierSessions = earlierSessions.suffix(Self.rememberedSessions - 1) + [(session, receivedEvents)]
-            session = news.session
-            receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
+            session = pollReply.session
+            receivedEvents = earlierSessions.last { $0.id == pollReply.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
             // The last session may have ended with undelivered events, and the new session has collected none so far.
-            if !news.isResumed { subscriptions.loseEvents(of: subscriptions.topics) }
+            if !pollReply.isResumed { subscriptions.disconnectEventSubscribers(of: subscriptions.topics) }
             reportedEnd = resumesAfter
             // Report only the current topics, which the quotas limit. A new session has no subscribers to remove.
             (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
@@ -227,12 +227,12 @@ package final class DatabaseClient {
             retriedBytes -= bytes
             if resumesAfter == reportedEnd { resumesAfter = nil }
         }
-        if let end = news.end { resumesAfter = end }
-        let known = Int(clamping: receivedEvents - min(receivedEvents, news.offset))
-        receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))
-        for event in news.events.dropFirst(known) {
+        if let end = pollReply.end { resumesAfter = end }
+        let known = Int(clamping: receivedEvents - min(receivedEvents, pollReply.offset))
+        receivedEvents = max(receivedEvents, pollReply.offset + UInt64(pollReply.events.count))
+        for event in pollReply.events.dropFirst(known) {
             switch event {
-            case .gap: subscriptions.loseEvents(of: subscriptions.topics)
+            case .gap: subscriptions.disconnectEventSubscribers(of: subscriptions.topics)
             case .wake(let waiter): blocked.wake(waiter)
             // A leader of an older release lets clients publish to Sentinel channels, so drop these messages.
             case .message(let channel, _) where SentinelChannel.contains(channel): break

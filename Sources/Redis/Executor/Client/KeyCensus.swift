@@ -20,10 +20,10 @@ package final class KeyCensus {
     private static let stepCost: Int = 1_000
     /// The maximum cost of a count that is repeated for each INFO. A more expensive count is cached for four times as
     /// long as its excess cost takes at the steady rate.
-    private static let smallCost: Int = 20_000
-    private static let restFactor: Int = 4
+    private static let uncachedCostLimit: Int = 20_000
+    private static let cacheFactor: Int = 4
     /// How long INFO waits for a new count.
-    private static let patience: UInt64 = 300
+    private static let refreshTimeout: UInt64 = 300
 
     private let messageSender: MessageSender
     private let enqueue: Enqueue
@@ -32,7 +32,7 @@ package final class KeyCensus {
     private var current: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
     private var isStepRunning: Bool = false
     /// When the work so far would have ended at the steady rate.
-    private var paidUntil: UInt64 = 0
+    private var virtualFinishTime: UInt64 = 0
     private var cachedUntil: UInt64 = 0
     private var waiters: [(until: UInt64, resume: () -> Void)] = []
 
@@ -54,8 +54,8 @@ package final class KeyCensus {
         }
         guard let current else { return completion() }
         messageSender.host.schedule(after: 0)
-        guard now >= nextStep, max(current.cost, finishedCost) <= Self.smallCost else { return completion() }
-        waiters.append((now + Self.patience, completion))
+        guard now >= nextStep, max(current.cost, finishedCost) <= Self.uncachedCostLimit else { return completion() }
+        waiters.append((now + Self.refreshTimeout, completion))
     }
 
     /// Makes the next `refresh` count again, however large the database was.
@@ -64,7 +64,9 @@ package final class KeyCensus {
         current?.isOutdated = true
     }
 
-    private var nextStep: UInt64 { paidUntil - min(paidUntil, UInt64(Self.burst / Self.costPerMillisecond)) }
+    private var nextStep: UInt64 {
+        virtualFinishTime - min(virtualFinishTime, UInt64(Self.burst / Self.costPerMillisecond))
+    }
 
     /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, its lane schedules the
     /// timer.
@@ -93,7 +95,9 @@ package final class KeyCensus {
             step = try? CensusStep(decoding: bytes)
         }
         let cost: Int = Self.stepCost + (step?.cost ?? 0)
-        (isStepRunning, paidUntil) = (false, max(paidUntil, now) + UInt64(cost / Self.costPerMillisecond))
+        (isStepRunning, virtualFinishTime) = (
+            false, max(virtualFinishTime, now) + UInt64(cost / Self.costPerMillisecond)
+        )
         guard var count = current, let step else { return stop() }
         for index in count.counts.indices { count.counts[index].add(step.counts[index]) }
         count.cost += cost
@@ -103,7 +107,8 @@ package final class KeyCensus {
             return
         }
         (finished, finishedCost) = (count.counts, count.isOutdated ? 0 : count.cost)
-        cachedUntil = now + UInt64(max(finishedCost - Self.smallCost, 0) * Self.restFactor / Self.costPerMillisecond)
+        cachedUntil =
+            now + UInt64(max(finishedCost - Self.uncachedCostLimit, 0) * Self.cacheFactor / Self.costPerMillisecond)
         stop()
     }
 

@@ -33,23 +33,23 @@ final class Lane {
     /// The base timeout of an attempt, in milliseconds. Most failures are reported sooner, by a closed link or a new
     /// leader.
     private static let attemptTimeout: UInt64 = 5_000
-    private static let retryPause: UInt64 = 10
+    private static let retryDelay: UInt64 = 10
     /// The delay before resending a batch that a full disk has rejected. Each rejected attempt of a large request adds
     /// entries to the journals, whose reserved space is meant for deletes.
-    private static let fullDiskPause: UInt64 = 500
+    private static let fullDiskDelay: UInt64 = 500
     private static let pingDelay: UInt64 = 500
     /// How long a read must have been in flight before it is worth cancelling at the leader.
     private static let cancelDelay: UInt64 = 100
     /// The duration from which a batch is considered slow. The client whose request ran last must then yield to the
     /// other clients.
-    private static let slowBatch: UInt64 = 250
+    private static let slowBatchMilliseconds: UInt64 = 250
 
     private let messageSender: MessageSender
     private let progress: LeaderProgress
     private let isForWrites: Bool
     private var queue = SubmissionQueue()
-    private var patience: LaneTimeouts
-    private var flight: InFlightBatch?
+    private var timeoutPolicy: LaneTimeouts
+    private var inFlightBatch: InFlightBatch?
     private var attempt = Attempt()
     private var lastNumber: UInt64 = 0
     /// Whether an abandoned batch may still be in flight. That batch must not take effect after a later batch.
@@ -63,43 +63,49 @@ final class Lane {
         self.messageSender = messageSender
         progress = LeaderProgress(messageSender)
         self.isForWrites = isForWrites
-        patience = LaneTimeouts(timeout: messageSender.settings.timeout, isForWrites: isForWrites)
+        timeoutPolicy = LaneTimeouts(timeout: messageSender.settings.timeout, isForWrites: isForWrites)
     }
 
-    var isIdle: Bool { flight == nil && queue.isEmpty }
+    var isIdle: Bool { inFlightBatch == nil && queue.isEmpty }
 
     func add(_ submission: Submission) {
         queue.append(submission)
-        if flight == nil { messageSender.host.schedule(after: 0) }
+        if inFlightBatch == nil { messageSender.host.schedule(after: 0) }
     }
 
-    func isNext(_ submission: Submission) -> Bool { flight == nil && queue.first === submission }
+    func isNext(_ submission: Submission) -> Bool { inFlightBatch == nil && queue.first === submission }
 
     func noteLostLeader() { attempt.hasLostLeader = true }
 
     func advance(now: UInt64) {
         guard !isIdle else { return }
-        if now >= checkedAt + Self.retryPause { expire(now: now) }
-        if flight == nil, case let delay = queue.delay(now: now), delay > 0 {
+        if now >= checkedAt + Self.retryDelay { expire(now: now) }
+        if inFlightBatch == nil, case let delay = queue.delay(now: now), delay > 0 {
             return messageSender.host.schedule(after: delay)
         }
         if now >= pausedUntil {
-            if flight == nil { flight = makeFlight() }
-            if flight?.isOutstanding == false { send() }
+            if inFlightBatch == nil { inFlightBatch = makeBatch() }
+            if inFlightBatch?.isOutstanding == false { send() }
         }
-        if flight?.isOutstanding == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay { ping() }
-        messageSender.host.schedule(after: Self.retryPause)
+        if inFlightBatch?.isOutstanding == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay {
+            ping()
+        }
+        messageSender.host.schedule(after: Self.retryDelay)
     }
 
     private func expire(now: UInt64) {
         checkedAt = now
-        if let oldest = flight?.submissions.first ?? queue.first { progress.watch(oldest.deadline, now: now) }
-        let transferEnd: UInt64 = flight?.isOutstanding == true && patience.waitsForTransfer ? attempt.transferEnd : 0
-        let overdue = queue.take { [patience, progress] in
-            now + patience.margin >= progress.extending(patience.deadline(of: $0, now: now), transferEnd: transferEnd)
+        if let oldest = inFlightBatch?.submissions.first ?? queue.first {
+            progress.probeIfNeeded(oldest.deadline, now: now)
+        }
+        let transferEnd: UInt64 =
+            inFlightBatch?.isOutstanding == true && timeoutPolicy.waitsForTransfer ? attempt.transferEnd : 0
+        let overdue = queue.take { [timeoutPolicy, progress] in
+            now + timeoutPolicy.margin
+                >= progress.extending(timeoutPolicy.deadline(of: $0, now: now), transferEnd: transferEnd)
         }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
-        guard let current = flight else { return }
+        guard let current = inFlightBatch else { return }
         for submission in current.submissions
         where now >= progress.extending(submission.finalDeadline, transferEnd: transferEnd) {
             submission.finish(.failed(isForWrites ? .uncertain : .unavailable))
@@ -107,20 +113,20 @@ final class Lane {
         guard !current.submissions.contains(where: \.isOpen) else { return }
         if !current.isOutstanding {
             hasAbandonedBatch = isForWrites
-            flight = nil
+            inFlightBatch = nil
         } else if !isForWrites, !current.submissions.isEmpty, now >= attempt.startedAt + Self.cancelDelay {
             // The executor cancels a read when the next batch arrives, even an empty one.
             attempt.id += 1
-            flight = makeFlight() ?? flight(of: [])
+            inFlightBatch = makeBatch() ?? inFlightBatch(of: [])
         }
     }
 
-    private func makeFlight() -> InFlightBatch? {
+    private func makeBatch() -> InFlightBatch? {
         let submissions = queue.takeBatch()
-        return submissions.isEmpty ? nil : flight(of: submissions)
+        return submissions.isEmpty ? nil : inFlightBatch(of: submissions)
     }
 
-    private func flight(of submissions: [Submission]) -> InFlightBatch {
+    private func inFlightBatch(of submissions: [Submission]) -> InFlightBatch {
         lastNumber += 1
         batches += 1
         for submission in submissions { submission.isSent = true }
@@ -129,9 +135,9 @@ final class Lane {
     }
 
     private func send() {
-        guard var current = flight else { return }
+        guard var current = inFlightBatch else { return }
         current.isOutstanding = true
-        flight = current
+        inFlightBatch = current
         let requests = current.submissions.flatMap { $0.requests(atLevel: messageSender.host.level) }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt,
@@ -144,7 +150,7 @@ final class Lane {
         attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEnd: startedAt + transfer)
         messageSender.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
             guard id == attempt.id else { return }
-            if messageSender.host.now >= startedAt + timeout { flight?.timeouts += 1 }
+            if messageSender.host.now >= startedAt + timeout { inFlightBatch?.timeouts += 1 }
             receive($0)
         }
     }
@@ -153,17 +159,17 @@ final class Lane {
     /// its worker thread is busy.
     private func ping() {
         attempt.hasPinged = true
-        guard flight?.submissions.allSatisfy(\.isPlain) == false else { return }
+        guard inFlightBatch?.submissions.allSatisfy(\.isPlain) == false else { return }
         messageSender.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
             if id == attempt.id, $0 == .refused(.failed) { attempt.isStuck = true }
         }
     }
 
     private func receive(_ reply: ApplicationReply) {
-        guard let current = flight.take() else { return }
+        guard let current = inFlightBatch.take() else { return }
         defer { messageSender.host.schedule(after: 0) }
         let took = messageSender.host.now - attempt.startedAt
-        patience.note(reply, took: took, now: messageSender.host.now)
+        timeoutPolicy.note(reply, took: took, now: messageSender.host.now)
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
@@ -175,19 +181,19 @@ final class Lane {
         case .refused(.full) where current.mayBeApplied:
             // The leader runs each resend before it rejects it. That looks like progress, but must not extend the wait.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
-            if isOverdue { abandon(current) } else { retryUnknown(current, after: Self.fullDiskPause) }
+            if isOverdue { abandon(current) } else { retryUnknown(current, after: Self.fullDiskDelay) }
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
             retryUnknown(current)
         case .refused(.full) where current.mode == .writes || current.mode == .fencing:
-            flight = InFlightBatch(
+            inFlightBatch = InFlightBatch(
                 submissions: current.submissions, number: current.number, sentAt: current.sentAt, mode: .deletes)
         case .refused(.full):
             for submission in current.submissions { submission.finish(.failed(.diskFull)) }
         case .unsupported:
             for submission in current.submissions { submission.finish(.failed(.unsupported)) }
         case .refused:
-            queue.restore(current.submissions)
-            pausedUntil = messageSender.host.now + max(Self.retryPause, patience.pause(after: took))
+            queue.requeue(current.submissions)
+            pausedUntil = messageSender.host.now + max(Self.retryDelay, timeoutPolicy.backoff(after: took))
         }
     }
 
@@ -209,14 +215,14 @@ final class Lane {
         for submission in current.submissions { submission.finish(.failed(isForWrites ? .uncertain : .unavailable)) }
     }
 
-    private func retryUnknown(_ current: InFlightBatch, after pause: UInt64 = retryPause) {
+    private func retryUnknown(_ current: InFlightBatch, after backoff: UInt64 = retryDelay) {
         guard current.mode != .deletes else { return abandon(current) }
         var next = current
         (next.isOutstanding, next.mayBeApplied) = (false, true)
         if isForWrites { next.mode = .repeated }
-        flight = next
+        inFlightBatch = next
         resends += 1
-        pausedUntil = messageSender.host.now + pause
+        pausedUntil = messageSender.host.now + backoff
     }
 
     private func deliver(_ responses: ArraySlice<Response>, to submissions: [Submission]) {
@@ -227,9 +233,9 @@ final class Lane {
             rest = rest.dropFirst(submissions[reached].requests.count)
             reached += 1
         }
-        queue.restore(submissions[reached...].filter { !$0.isSuspected })
+        queue.requeue(submissions[reached...].filter { !$0.isSuspected })
         // The executor stops after the request that fills its group commit.
-        let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatch
+        let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
         if reached > 0, wasSlow || reached < submissions.count {
             queue.noteHeavy(submissions[reached - 1].client, wasSlow: wasSlow)
         }

@@ -33,5 +33,5 @@ struct LaneTimeouts {
 
     /// The delay after a rejection. An overloaded leader runs a batch before rejecting it, which takes CPU time from
     /// the flush that the leader is waiting for.
-    func pause(after took: UInt64) -> UInt64 { min(took, margin / 4) }
+    func backoff(after took: UInt64) -> UInt64 { min(took, margin / 4) }
 }

@@ -5,7 +5,7 @@ import KVProtocols
 /// Times are in milliseconds.
 final class LeaderProgress {
     /// The maximum time that a request waits beyond its timeout. The largest requests take minutes on the file backend.
-    private static let longestExtension: UInt64 = 1_800_000
+    private static let maximumExtension: UInt64 = 1_800_000
 
     /// When the executor last reported that it was committing a write set.
     private(set) var committingAt: UInt64?
@@ -20,11 +20,11 @@ final class LeaderProgress {
     /// - Parameter transferEnd: when a large message is expected to have arrived.
     func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
         let uploadEnd: UInt64 = messageSender.uploadedAt.map { $0 + 2 * messageSender.settings.timeout } ?? 0
-        return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.longestExtension))
+        return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.maximumExtension))
     }
 
     /// Sends a probe if a request with this deadline has used a quarter of its timeout.
-    func watch(_ deadline: UInt64, now: UInt64) {
+    func probeIfNeeded(_ deadline: UInt64, now: UInt64) {
         let timeout: UInt64 = messageSender.settings.timeout
         guard now + timeout * 3 / 4 >= deadline, let due = nextProbe, now >= due,
             messageSender.host.level >= ClusterLevel.largeCommits

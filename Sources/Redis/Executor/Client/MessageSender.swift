@@ -11,7 +11,7 @@ final class MessageSender {
     var cancelledWaiters: [UInt64] = []
     /// When the leader last accepted a part of a long message.
     private(set) var uploadedAt: UInt64?
-    private var uploads: UInt64 = 0
+    private var lastUploadID: UInt64 = 0
 
     init(host: any ClientHost, settings: DatabaseClient.Settings) {
         self.host = host
@@ -24,9 +24,9 @@ final class MessageSender {
             return host.call(message, timeout: timeout, completion: completion)
         }
         guard host.level >= ClusterLevel.largeCommits else { return completion(.unsupported) }
-        uploads += 1
+        lastUploadID += 1
         let first: MessagePart = MessagePart(
-            upload: uploads, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
+            upload: lastUploadID, isRead: batch.mode == .reads, index: 0, isLast: false, bytes: [])
         send(message[...], from: first, timeout: timeout, completion: completion)
     }
 

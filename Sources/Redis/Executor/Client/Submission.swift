@@ -39,7 +39,7 @@ final class Submission {
     /// Whether the submission may have caused a leader to fail. If so, it must not run again.
     private(set) var isSuspected = false
     private var lostLeaders = 0
-    private var isExcused: Bool = false
+    private var hasIgnoredLeaderLoss: Bool = false
     private var completion: ((Completion) -> Void)?
 
     init(
@@ -97,7 +97,7 @@ final class Submission {
     /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that
     ///   no command was running, so the first such failure does not count against the submission.
     func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {
-        if wasCommitting, !exchange(&isExcused, with: true) { return }
+        if wasCommitting, !exchange(&hasIgnoredLeaderLoss, with: true) { return }
         lostLeaders += 1
         isSuspected = isSuspected || lostLeaders >= (isPlain ? 3 : wasStuck && !wasCommitting ? 1 : 2)
     }

@@ -4,12 +4,12 @@ struct SubmissionQueue {
     private static let batchBytes = 1 << 20
     /// The batch sizes after which the next batch waits briefly for more submissions. Clients that have just received a
     /// reply usually send again, and the syncs of a small group commit cost more than its commands.
-    private static let gatheringLoad = 8...128
-    private static let gatheringMilliseconds: UInt64 = 2
+    private static let lingerBatchSizes = 8...128
+    private static let lingerMilliseconds: UInt64 = 2
 
     private var submissions: [Submission] = []
     /// The queue length and the time at which the wait for more submissions ends.
-    private var gathering = (count: 0, until: UInt64(0))
+    private var linger = (count: 0, until: UInt64(0))
     /// The client whose request filled the last batch or made it slow.
     private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
 
@@ -19,7 +19,7 @@ struct SubmissionQueue {
     mutating func append(_ submission: Submission) { submissions.append(submission) }
 
     /// Puts submissions that did not run back at the front of the queue.
-    mutating func restore(_ pending: [Submission]) { submissions.insert(contentsOf: pending, at: 0) }
+    mutating func requeue(_ pending: [Submission]) { submissions.insert(contentsOf: pending, at: 0) }
 
     /// Removes and returns the overdue submissions. Also drops cancelled submissions.
     mutating func take(where isOverdue: (Submission) -> Bool) -> [Submission] {
@@ -29,11 +29,11 @@ struct SubmissionQueue {
     }
 
     /// How long the next batch still waits for more submissions.
-    func delay(now: UInt64) -> UInt64 { submissions.count < gathering.count ? max(gathering.until, now) - now : 0 }
+    func delay(now: UInt64) -> UInt64 { submissions.count < linger.count ? max(linger.until, now) - now : 0 }
 
     mutating func noteWrites(responded count: Int, responses: Int, now: UInt64) {
-        guard Self.gatheringLoad.contains(count), responses <= Self.gatheringLoad.upperBound else { return }
-        gathering = ((submissions.count + count) * 7 / 8, now + Self.gatheringMilliseconds)
+        guard Self.lingerBatchSizes.contains(count), responses <= Self.lingerBatchSizes.upperBound else { return }
+        linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 
     /// Makes the client wait behind the other clients.
@@ -41,7 +41,7 @@ struct SubmissionQueue {
 
     mutating func takeBatch() -> [Submission] {
         var (count, requests, bytes) = (0, 0, 0)
-        let limit = submissions.isEmpty ? 0 : takeTurns()
+        let limit = submissions.isEmpty ? 0 : demoteHeavyClient()
         for submission in submissions[..<limit] {
             requests += submission.requests.count
             bytes += submission.requests.reduce(0) { $0 + $1.bytes }
@@ -55,7 +55,7 @@ struct SubmissionQueue {
 
     /// Moves the submissions of the heavy client's token to the end of the queue, or only those of its connection if no
     /// other token is waiting. Returns how many submissions the next batch may have.
-    private mutating func takeTurns() -> Int {
+    private mutating func demoteHeavyClient() -> Int {
         guard let (heavy, wasSlow) = heavyClient.take() else { return submissions.count }
         let hasOtherToken = submissions.contains { $0.client.token != heavy.token }
         let isHeavy: (Submission) -> Bool = { hasOtherToken ? $0.client.token == heavy.token : $0.client == heavy }

@@ -20,7 +20,7 @@ final class SubscriptionBarrier {
     var isIdle: Bool { tickets.isEmpty }
 
     /// Adds a ticket for an announcement. Later writes wait until the ticket is announced or expires.
-    func raise(until expiresAt: UInt64) -> Ticket {
+    func addTicket(until expiresAt: UInt64) -> Ticket {
         let ticket: Ticket = Ticket(expiresAt: expiresAt)
         tickets.append(ticket)
         return ticket

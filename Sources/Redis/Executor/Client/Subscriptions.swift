@@ -52,8 +52,8 @@ package final class Subscriptions {
     var topics: [Topic] { Array(subscribers.keys) }
 
     /// Disconnects the subscribers of these topics if the topics carry keyspace events.
-    func loseEvents(of topics: some Sequence<Topic>) {
-        for topic in topics where Publication.namesEvents(topic.name) || eventPatterns.contains(topic) {
+    func disconnectEventSubscribers(of topics: some Sequence<Topic>) {
+        for topic in topics where Publication.hasEventPrefix(topic.name) || eventPatterns.contains(topic) {
             for subscriber in (subscribers[topic] ?? [:]).values { subscriber.disconnectAfterLostEvents() }
         }
     }
@@ -64,7 +64,7 @@ package final class Subscriptions {
         }
         for (name, glob) in patterns where glob.matches(channel) {
             let topic = Topic(name, isPattern: true)
-            if Publication.namesEvents(channel), subscribers[topic] != nil { eventPatterns.insert(topic) }
+            if Publication.hasEventPrefix(channel), subscribers[topic] != nil { eventPatterns.insert(topic) }
             for subscriber in (subscribers[topic] ?? [:]).values {
                 subscriber.receive(message, channel: channel, pattern: name)
             }

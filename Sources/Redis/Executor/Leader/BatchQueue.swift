@@ -44,7 +44,7 @@ struct PendingBatch {
     func sharesLane(with other: PendingBatch) -> Bool { sender == other.sender && isRead == other.isRead }
 
     /// Returns whether `resent` is another attempt of this read. If so, `resent` gets this attempt's result.
-    func absorbs(_ resent: PendingBatch) -> Bool {
+    func mergeResend(_ resent: PendingBatch) -> Bool {
         guard isRead, sharesLane(with: resent), batch.number == resent.batch.number else { return false }
         exchange(&reply.send, with: resent.reply.send)(.refused(.timeout))
         return true
@@ -54,8 +54,8 @@ struct PendingBatch {
 /// The batches that wait at an executor, and the order in which they run. Times are in milliseconds.
 struct BatchQueue {
     /// The duration from which reads are considered slow. Slow reads are followed by a period in which only writes run.
-    private static let slowReads: UInt64 = 200
-    private static let longestRest: UInt64 = 500
+    private static let slowReadMilliseconds: UInt64 = 200
+    private static let maximumReadPause: UInt64 = 500
 
     private var batches: [PendingBatch] = []
     private var readsPausedUntil: UInt64 = 0
@@ -63,7 +63,7 @@ struct BatchQueue {
     /// Queues a batch. It replaces the sender's previous batch of the same lane, which bounds the queue.
     mutating func add(_ pending: PendingBatch) {
         if let index = batches.firstIndex(where: pending.sharesLane) {
-            if batches[index].absorbs(pending) { return }
+            if batches[index].mergeResend(pending) { return }
             batches.remove(at: index).reply(.refused(.timeout))
         }
         batches.append(pending)
@@ -71,9 +71,9 @@ struct BatchQueue {
 
     /// Requeues batches that have to run again.
     /// - Parameter afterConflict: puts them last, so that they delay other batches less.
-    mutating func restore(_ again: [PendingBatch], afterConflict: Bool = false) {
+    mutating func requeue(_ retries: [PendingBatch], afterConflict: Bool = false) {
         let end = batches.count
-        for pending in again.reversed() {
+        for pending in retries.reversed() {
             let isStale =
                 pending.isRead
                 && batches.contains { pending.sharesLane(with: $0) && $0.batch.number > pending.batch.number }
@@ -90,8 +90,8 @@ struct BatchQueue {
     /// Pauses reads if a write has waited for a slow read. More writes are then queued behind that write at its
     /// listener, and a second slow read would make them time out.
     mutating func noteReads(took duration: UInt64, now: UInt64) {
-        guard duration >= Self.slowReads, batches.contains(where: { !$0.isRead }) else { return }
-        readsPausedUntil = now + min(duration / 2, Self.longestRest)
+        guard duration >= Self.slowReadMilliseconds, batches.contains(where: { !$0.isRead }) else { return }
+        readsPausedUntil = now + min(duration / 2, Self.maximumReadPause)
     }
 
     /// The batches of the next group commit, reads first. Empty if none may run now.

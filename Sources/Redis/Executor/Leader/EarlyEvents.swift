@@ -27,6 +27,6 @@ struct EarlyEvents {
 extension Event {
     /// Whether this is a keyspace event, or the notice of a gap in keyspace events.
     var isKeyspaceEvent: Bool {
-        if case .message(let channel, _) = self { Publication.namesEvents(channel) } else { self == .gap }
+        if case .message(let channel, _) = self { Publication.hasEventPrefix(channel) } else { self == .gap }
     }
 }

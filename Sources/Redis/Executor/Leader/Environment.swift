@@ -28,7 +28,7 @@ final class Environment: CommandEnvironment {
     /// How many of the clients that wait for a stream should try again.
     func readiness(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
-        keyspace.records.beginUnit()
+        keyspace.records.beginNextRequest()
         let (count, expiresAt): (Int, UInt64) = try keyspace.readiness(
             ofGroup: group, at: target.key, in: target.database)
         waitList.noteExpiry(of: target, at: expiresAt)

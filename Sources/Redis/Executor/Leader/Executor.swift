@@ -9,13 +9,13 @@ final class Executor {
     private static let tickInterval: UInt64 = 20
     /// How many milliseconds without a write must pass before the requests of read-only tokens run without a time
     /// limit.
-    private static let writeMemory: UInt64 = 60_000
+    private static let writeIdleTimeout: UInt64 = 60_000
     /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. Their
     /// events can continue only from one leader to its direct successor.
-    private static let arrivalTime: UInt64 = 200
+    private static let listenerGracePeriod: UInt64 = 200
     /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's time
     /// limit.
-    private static let workerPatience: UInt64 = 90_000
+    private static let workerTimeout: UInt64 = 90_000
 
     private let host: any ApplicationHost
     private let layout: KeyLayout
@@ -42,7 +42,7 @@ final class Executor {
     private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
     private var writesExpectedUntil: UInt64
-    private let arrivalsEnd: UInt64
+    private let gracePeriodEnd: UInt64
     private var nextTick: UInt64 = 0
     /// Whether a leadership transfer now could make subscribers lose events.
     private(set) var delaysHandOver = false
@@ -59,8 +59,8 @@ final class Executor {
         notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
         replica = LeaderReplica(host: host, layout: layout, limits: limits, writeSets: writeSets, random: random)
         maintenance = Maintenance(host: host, layout: layout, replica: replica, jobs: jobs, writeSets: writeSets)
-        writesExpectedUntil = host.now + Self.writeMemory
-        arrivalsEnd = host.now + Self.arrivalTime
+        writesExpectedUntil = host.now + Self.writeIdleTimeout
+        gracePeriodEnd = host.now + Self.listenerGracePeriod
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
@@ -71,7 +71,7 @@ final class Executor {
         }
         switch message.body {
         case .poll(let poll):
-            let reply: (ApplicationReply) -> Void = polls.watch(reply, of: message.sender, now: host.now)
+            let reply: (ApplicationReply) -> Void = polls.track(reply, of: message.sender, now: host.now)
             jobs.whenWorkerIsIdle { [self] in
                 guard !jobs.isStopped else { return reply(.refused(.notLeader(leader: nil))) }
                 environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
@@ -88,12 +88,12 @@ final class Executor {
 
     private func add(_ pending: PendingBatch) {
         if pending.isRead, let running, let earlier = running.batches.first(where: pending.sharesLane) {
-            if earlier.absorbs(pending) { return }
+            if earlier.mergeResend(pending) { return }
             // The listener has abandoned the earlier batch because its clients have left. Cancel the work only if no
             // other batch would lose its results.
             if running.batches.count == 1, earlier.batch.number < pending.batch.number { jobs.cancelWork() }
         }
-        if !pending.isRead { writesExpectedUntil = host.now + Self.writeMemory }
+        if !pending.isRead { writesExpectedUntil = host.now + Self.writeIdleTimeout }
         queue.add(pending)
     }
 
@@ -104,13 +104,14 @@ final class Executor {
         if host.now >= nextTick { tick() }
         if running == nil { notifier.publishExpirations(now: host.now) }
         notifier.deliver()
-        environment.listeners.responsePolls(of: host)
+        environment.listeners.respondToPolls(of: host)
         // Read these now, because a job may pass the listeners to the worker thread.
         let hasSubscribers = environment.listeners.hasSubscriptions
         let isCaughtUp = environment.listeners.isCaughtUp(now: host.now)
         // Start no jobs while closing: a rejected job would wake waiters, and so keep their listeners from catching up.
         if !host.isClosing { startJobs() }
-        delaysHandOver = host.now < arrivalsEnd || hasSubscribers && (!isCaughtUp || !isSettled || notifier.hasBacklog)
+        delaysHandOver =
+            host.now < gracePeriodEnd || hasSubscribers && (!isCaughtUp || !isQuiescent || notifier.hasBacklog)
     }
 
     func stop() {
@@ -126,7 +127,7 @@ final class Executor {
     /// Passes the remaining events to the listeners' sessions. Returns whether the sessions now have every event of
     /// this leadership.
     private func flushEvents() -> Bool {
-        guard isSettled else { return false }
+        guard isQuiescent else { return false }
         notifier.collectExpirations(from: host)
         // A short leadership may have had no group commit that read the root. If this read fails, the expirations stay
         // undelivered.
@@ -139,7 +140,7 @@ final class Executor {
     }
 
     /// Whether the notifier knows of every write that this executor has begun.
-    private var isSettled: Bool {
+    private var isQuiescent: Bool {
         jobs.state == .idle && running == nil && !writeSets.isExclusive && writeSets.pending == nil
     }
 
@@ -192,7 +193,7 @@ final class Executor {
         if group.isRetry { host.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let mayDivide: Bool =
-            host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && pending == nil
+            host.level >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pending == nil
         if mayDivide { keyspace.records.limits = largeLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // A record that cannot be prefetched fails the command that needs it.
@@ -210,7 +211,7 @@ final class Executor {
         let isLong: Bool =
             exchange(&needsWorker, with: false) || batches.contains { $0.batch.requests.contains(where: \.isLong) }
         guard isLong || isSlow else { return submit(group, Result(catching: work)) }
-        activity = (.working, host.now + Self.workerPatience)
+        activity = (.working, host.now + Self.workerTimeout)
         if !isSlow { try? group.prefetch() }
         jobs.offload(source, work) { [self] in submit(group, $0) }
     }
@@ -221,7 +222,7 @@ final class Executor {
         switch result {
         case .success(var transaction?):
             transaction.isRemoval = group.hasRemovals
-            if group.isHeavy { activity = (.working, host.now + WriteSetDriver.patience) }
+            if group.isHeavy { activity = (.working, host.now + WriteSetDriver.progressTimeout) }
             jobs.submit(transaction) { [self] outcome in
                 (running, activity.until) = (nil, 0)
                 finish(group, outcome, isWrite: !transaction.then.isEmpty)
@@ -233,7 +234,7 @@ final class Executor {
             case .needsBarrier: pausedUntil = host.now + 5
             case .needsWriteSet: writeSets.noteMarker(now: host.now)
             }
-            queue.restore(group.batches)
+            queue.requeue(group.batches)
             uncheckedTargets = group.changedTargets
         case .success(nil), .failure:
             for pending in group.batches { pending.reply(.refused(.failed)) }
@@ -244,11 +245,11 @@ final class Executor {
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
         maintenance.note(group.keyspace, after: outcome, isWrite: isWrite)
-        var again = Array(group.batches[group.replies.count...])
-        for index in again.indices { again[index].isPostponed = true }
+        var retries = Array(group.batches[group.replies.count...])
+        for index in retries.indices { retries[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
         defer {
-            queue.restore(again)
+            queue.requeue(retries)
             if ran.allSatisfy(\.isRead) { queue.noteReads(took: group.milliseconds, now: host.now) }
         }
         if case .transacted(true, _) = outcome {
@@ -268,11 +269,11 @@ final class Executor {
             case .transacted where !pending.conflicts.isUnresolvable:
                 pending.conflicts.note(requests: requests, milliseconds: group.milliseconds)
                 pending.isPostponed = false
-                queue.restore([pending], afterConflict: true)
+                queue.requeue([pending], afterConflict: true)
             case .transacted: pending.reply(.refused(.overloaded))
-            case .refused(.full) where pending.noteFullDisk(hasRemovals: group.hasRemovals): again.append(pending)
+            case .refused(.full) where pending.noteFullDisk(hasRemovals: group.hasRemovals): retries.append(pending)
             case .refused(let refusal) where !isWrite || pending.batch.mode != .reads: pending.reply(.refused(refusal))
-            case .refused: again.append(pending)
+            case .refused: retries.append(pending)
             default: pending.reply(.unknown)
             }
         }
@@ -311,7 +312,7 @@ final class Executor {
 
     private func advanceWriteSet() {
         let (source, wall) = (replica.makeSourceWithoutScans(), host.wall)
-        if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.patience) }
+        if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.progressTimeout) }
         jobs.commit(source) { [writeSets] in
             try writeSets.prepare(reading: source, wall: wall)
         } completion: { [self] result in

@@ -13,7 +13,7 @@ final class GroupCommit {
 
     let batches: [PendingBatch]
     let keyspace: Keyspace
-    let source: WatchedSource
+    let source: CancellableSource
     var limitsReadOnlyTokens = false
     /// The commit to run instead of a single transaction, if one transaction is not enough.
     var largeCommit: LargeCommit?
@@ -33,25 +33,27 @@ final class GroupCommit {
     private var hasRunRequest = false
 
     /// - Parameter batches: read-only batches must come first, so that WATCH never sees an uncommitted write.
-    init(_ batches: [PendingBatch], keyspace: Keyspace, source: WatchedSource, environment: Environment, now: UInt64) {
+    init(
+        _ batches: [PendingBatch], keyspace: Keyspace, source: CancellableSource, environment: Environment, now: UInt64
+    ) {
         self.batches = batches
         self.keyspace = keyspace
         self.source = source
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
-        keyspace.reclaimsImmediately = batches.contains(where: \.isForFullDisk)
+        keyspace.isFullDiskMode = batches.contains(where: \.isForFullDisk)
         keyspace.hasSubscribers = environment.listeners.expectsEvents
-        runner.triesRemovals = !batches.contains(where: \.onlyDeletes)
+        runner.allowsRemovals = !batches.contains(where: \.onlyDeletes)
     }
 
     /// Whether this group commit repeats a batch after a conflict. Such a batch runs alone.
     var isRetry: Bool { batches[0].conflicts.count > 0 }
     /// Whether this group commit's transaction takes much longer than an ordinary transaction.
     var isHeavy: Bool {
-        keyspace.records.namedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
+        keyspace.records.touchedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
     /// See `Transaction.isRemoval`.
     var hasRemovals: Bool {
-        runner.hasRemovals || keyspace.reclaimsImmediately && batches.contains(where: \.batch.mode.needsRecord)
+        runner.hasRemovals || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.needsRecord)
     }
     var changedTargets: [WaitList.Target] { runner.targets }
     var vacatedTargets: [WaitList.Target] { runner.vacatedTargets }
@@ -99,13 +101,13 @@ final class GroupCommit {
     private var isFull: Bool {
         let records = keyspace.records
         return hasRunRequest
-            && (records.namedRecords >= Self.targetRecords || records.writtenBytes >= Self.targetBytes
+            && (records.touchedRecords >= Self.targetRecords || records.writtenBytes >= Self.targetBytes
                 || records.readBytes >= Self.targetReadBytes
                 || source.milliseconds >= startedAt + source.budgetMilliseconds)
     }
 
     private func run(_ batch: Batch, from sender: UInt64, after conflicts: Conflicts) throws -> ApplicationReply {
-        keyspace.records.beginUnit()
+        keyspace.records.beginNextRequest()
         let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
         if let record {
             if record.number == batch.number { return .response(try record.responses()) }
@@ -137,7 +139,7 @@ final class GroupCommit {
             response.write(to: &output)
         }
         if needsRecord, batch.mode != .deletes {
-            keyspace.records.beginUnit()
+            keyspace.records.beginNextRequest()
             try record?.save(output, of: batch)
         }
         return .response(output)
@@ -147,7 +149,7 @@ final class GroupCommit {
         let waitList = runner.environment.waitList
         wakesAll = keyspace.records.isWritten(keyspace.layout.root)
         guard !waitList.isEmpty, !wakesAll else { return }
-        let written = keyspace.storedCollections.flatMap {
+        let written = keyspace.changedCollections.flatMap {
             waitList.affected(by: WaitList.Target(database: $0.database, key: $0.key, type: $0.type))
         }
         var seen: Set<WaitList.Target> = []
@@ -156,7 +158,7 @@ final class GroupCommit {
                 readiness.append((target, try runner.environment.readiness(ofStream: target, in: keyspace)))
                 continue
             }
-            keyspace.records.beginUnit()
+            keyspace.records.beginNextRequest()
             let stored = try keyspace.records.get(keyspace.storedKey(target.key, in: target.database))
             guard let entry = stored.flatMap({ try? Entry(stored: $0) }), entry.type == target.type else { continue }
             readiness.append((target, entry.count))
@@ -169,7 +171,7 @@ extension Transaction {
     /// must confirm that this node is still the leader.
     init(_ keyspace: Keyspace, over pending: PendingView?) throws {
         let records: RecordSet = keyspace.records
-        records.beginUnit()
+        records.beginNextRequest()
         _ = try records.get(keyspace.layout.root)
         self.init(
             tests: records.comparisons.map { Test($0.key, version: $0.version) },

@@ -39,7 +39,7 @@ final class JobRunner {
 
     /// Runs `work` on the worker thread, and then `completion` on the event loop.
     func offload(
-        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        _ source: CancellableSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Transaction?, any Error>) -> Void
     ) {
         state = .offloaded
@@ -69,7 +69,7 @@ final class JobRunner {
 
     /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was no transaction.
     func commit(
-        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        _ source: CancellableSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Outcome?, any Error>) -> Void
     ) {
         offload(source, work) { [self] result in

@@ -17,7 +17,7 @@ final class LargeCommit {
 
     /// The maximum size of a part. A restore writes the parts over HTTP, where the value limit may be lower than for
     /// Redis.
-    private static let longestPart: Int = 256 << 10
+    private static let maximumPartBytes: Int = 256 << 10
 
     private(set) var writeSet: WriteSet
     private let layout: KeyLayout
@@ -27,7 +27,7 @@ final class LargeCommit {
     private let newRoot: Bytes?
     private let isWrite: Bool
     /// The first part of each deduplication record, which holds the batch number.
-    private var receipts: [WriteSet.Write] = []
+    private var deduplicationWrites: [WriteSet.Write] = []
     private var phase: Phase
     private var rootVersion: Version?
     private var uncompared: ArraySlice<RecordSet.Comparison>
@@ -40,8 +40,8 @@ final class LargeCommit {
         let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.root)
         layout = keyspace.layout
         self.limits = limits
-        partBytes = min(max(records.limits.valueBytes, 4 << 10), Self.longestPart)
-        records.beginUnit()
+        partBytes = min(max(records.limits.valueBytes, 4 << 10), Self.maximumPartBytes)
+        records.beginNextRequest()
         newRoot = try records.get(root)?.bytes
         oldRoot = keyspace.initialRoot
         rootVersion = try records.version(of: root)
@@ -54,7 +54,7 @@ final class LargeCommit {
             if !write.key.hasPrefix(deduplication) {
                 writes.append(write)
             } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
-                receipts.append(write)
+                deduplicationWrites.append(write)
             } else {
                 // This part can be written before the commit, because the sender no longer waits for the responses that
                 // it replaces.
@@ -85,7 +85,7 @@ final class LargeCommit {
         case .staging:
             return transaction(recordsToStage())
         case .committing:
-            return transaction([committedMarker.write(in: layout)] + receipts)
+            return transaction([committedMarker.write(in: layout)] + deduplicationWrites)
         }
     }
 

@@ -32,6 +32,6 @@ package struct LargeCommitLimits: Hashable, Sendable {
     /// - Parameter limits: the limits of a single transaction.
     func divides(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
         records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes
-            || records.namedRecords > undividedRecords
+            || records.touchedRecords > undividedRecords
     }
 }

@@ -7,12 +7,12 @@ final class LeaderReplica {
     /// One job's view of the database, with the writes of a stalled write set on top.
     struct View {
         let keyspace: Keyspace
-        let source: WatchedSource
+        let source: CancellableSource
         let pending: PendingView?
     }
 
     /// How many milliseconds scans wait for a new leader to sync before they fail.
-    private static let barrierPatience: UInt64 = 1_000
+    private static let barrierTimeout: UInt64 = 1_000
 
     private let host: any ApplicationHost
     private let layout: KeyLayout
@@ -52,8 +52,8 @@ final class LeaderReplica {
     func makeView() -> View {
         let wall: UInt64 = host.wall
         let scans: LeaderSource.Scans =
-            incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed(wall: wall)
-        let source = WatchedSource(LeaderSource(host.reader, scans: scans))
+            incompleteSince.map { host.now < $0 + Self.barrierTimeout ? .deferred : .rejected } ?? .allowed(wall: wall)
+        let source = CancellableSource(LeaderSource(host.reader, scans: scans))
         let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
         let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
         records.isComparisonExempt = pending?.isPending
@@ -65,5 +65,7 @@ final class LeaderReplica {
     }
 
     /// A source for a job that does only point reads.
-    func makeSourceWithoutScans() -> WatchedSource { WatchedSource(LeaderSource(host.reader, scans: .rejected)) }
+    func makeSourceWithoutScans() -> CancellableSource {
+        CancellableSource(LeaderSource(host.reader, scans: .rejected))
+    }
 }

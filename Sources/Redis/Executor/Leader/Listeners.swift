@@ -56,21 +56,21 @@ final class Listeners {
     /// The sessions. There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
     private var random: SplitMix64
-    private var early: EarlyEvents
+    private var earlyEvents: EarlyEvents
     /// The number of subscribers of each pattern, over all sessions. There are no such totals for channels, so that
     /// ending a session with many channels is fast.
     private(set) var patterns: [Bytes: Int] = [:]
 
     init(seed: UInt64, now: UInt64) {
         random = SplitMix64(seed: seed)
-        early = EarlyEvents(now: now)
+        earlyEvents = EarlyEvents(now: now)
     }
 
     var isEmpty: Bool { sessions.isEmpty }
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
     var hasSubscriptions: Bool { sessions.contains(where: \.isSubscribed) }
     /// Whether any listener may want keyspace events, including a listener that has not connected yet.
-    var expectsEvents: Bool { early.events != nil || hasSubscriptions }
+    var expectsEvents: Bool { earlyEvents.events != nil || hasSubscriptions }
     /// Whether a listener has more events waiting than its next two polls can return.
     var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.replyBytes } }
 
@@ -128,7 +128,7 @@ final class Listeners {
         for (channel, message) in publications {
             let topic = Topic(channel, isPattern: false)
             let event = Event.message(channel: channel, message)
-            early.add(event)
+            earlyEvents.add(event)
             for session in sessions {
                 if session.topics[topic] == nil, !(session.takesAllEvents && event.isKeyspaceEvent) {
                     steps += session.patternBytes * (channel.count + 1)
@@ -142,7 +142,7 @@ final class Listeners {
 
     /// Notifies the listeners that keyspace events are missing.
     func reportGap() {
-        early.add(.gap)
+        earlyEvents.add(.gap)
         for session in sessions where session.isSubscribed { add(.gap, to: session) }
     }
 
@@ -175,7 +175,7 @@ final class Listeners {
     }
 
     /// Responds to the polls that have events or are due.
-    func responsePolls(of host: any ApplicationHost) {
+    func respondToPolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
             // Keep the poll open, because the last response of a leadership needs one.
@@ -193,7 +193,7 @@ final class Listeners {
     /// Starts the session with the early events. They replace the session's keyspace events, because they include any
     /// events that a new subscription has already added.
     private func resume(_ session: Session, after end: LeadershipEnd) {
-        guard let events = early.events else { return }
+        guard let events = earlyEvents.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
         session.eventBytes = session.events.reduce(0) { $0 + $1.bytes }
         (session.resumedEnd, session.takesAllEvents) = (end, true)
@@ -205,23 +205,23 @@ final class Listeners {
             defer { bytes += event.bytes }
             return bytes < Self.replyBytes
         }
-        let news = PollReply(
+        let pollReply = PollReply(
             session: session.id, offset: session.acknowledged, events: Array(events),
             listeners: sessions.compactMap(\.address),
             isResumed: session.resumedEnd != nil && session.resumedEnd == session.requestedEnd,
             end: events.count == session.events.count ? end : nil)
-        session.poll.take()?.reply(.response(news.encoded))
+        session.poll.take()?.reply(.response(pollReply.encoded))
     }
 
     /// Ends the sessions of listeners that are silent or too far behind, and returns their senders.
     func expire(now: UInt64) -> Set<UInt64> {
-        early.expire(now: now)
+        earlyEvents.expire(now: now)
         let ended = sessions.filter {
             now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
         }
         for session in ended {
             // Discard the early events, because a new session of the same listener would deliver them again.
-            if session.resumedEnd != nil { early.discard() }
+            if session.resumedEnd != nil { earlyEvents.discard() }
             for name in session.patterns.keys { set(Topic(name, isPattern: true), clients: 0, in: session) }
             session.poll?.reply(.unknown)
         }

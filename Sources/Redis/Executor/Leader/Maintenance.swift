@@ -11,7 +11,7 @@ final class Maintenance {
     private let writeSets: WriteSetDriver
     private var reclaiming = ReclaimSchedule()
     private var renewals = ScriptRenewals()
-    private var restores = RestoreWatch()
+    private var restores = RestoreDetector()
 
     init(
         host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner, writeSets: WriteSetDriver

@@ -20,7 +20,7 @@ struct OpenPolls {
     private var polls: [Poll] = []
 
     /// Tracks a poll. Returns a wrapper of `reply` that does nothing once the poll has been rejected.
-    mutating func watch(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
+    mutating func track(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
         ApplicationReply
     ) -> Void {
         let poll: Poll = Poll(sender: sender, due: now + 2 * Listeners.pollMilliseconds, reply: reply)

@@ -7,10 +7,10 @@ struct ReclaimSchedule {
     /// finds only the tasks that a restore has written.
     private static let idleInterval: UInt64 = 60_000
     /// The delay after a failure, and between the checks of tasks that become due one after another.
-    private static let retryPause: UInt64 = 1_000
+    private static let retryDelay: UInt64 = 1_000
     /// The minimum delay between steps. Together with the size of a step, it keeps deletes below the rate at which
     /// tombstones are purged.
-    private static let shortestPause: UInt64 = 50
+    private static let minimumDelay: UInt64 = 50
     /// The number of delete-only steps after a full disk has rejected a step. The step after them tries to write tasks
     /// again.
     private static let stepsOnFullDisk = 20
@@ -19,39 +19,39 @@ struct ReclaimSchedule {
     private var dueAt: UInt64 = 0
     private var begunAt: UInt64 = 0
     /// When a new task is due. A pass that is in progress may already be past the task's key.
-    private var expectedAt = UInt64.max
+    private var newTaskDueAt = UInt64.max
     /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0
     private var deletingSteps = 0
 
-    func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, expectedAt), pausedUntil) }
+    func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, newTaskDueAt), pausedUntil) }
 
     /// Notes the tasks that a transaction may have written.
     mutating func expectTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wall: UInt64) {
         // Accept the garbage only on success. After an unknown outcome the collection may still exist, and be renamed,
         // so its pages must stay.
         if case .transacted(true, _) = outcome { reclaimer.unrecorded.add(keyspace.unrecordedGarbage) }
-        guard let due = keyspace.earliestTask else { return }
-        expectedAt = min(expectedAt, now + min(max(due - min(due, wall), Self.shortestPause), Self.idleInterval))
+        guard let due = keyspace.earliestTaskDue else { return }
+        newTaskDueAt = min(newTaskDueAt, now + min(max(due - min(due, wall), Self.minimumDelay), Self.idleInterval))
     }
 
     mutating func begin(in keyspace: Keyspace, now: UInt64) -> Reclaimer {
-        keyspace.reclaimsImmediately = deletingSteps > 0
+        keyspace.isFullDiskMode = deletingSteps > 0
         deletingSteps = max(deletingSteps - 1, 0)
-        (begunAt, pausedUntil) = (now, now + Self.retryPause)
-        if reclaimer.isAtStart, now >= expectedAt { (dueAt, expectedAt) = (now, .max) }
+        (begunAt, pausedUntil) = (now, now + Self.retryDelay)
+        if reclaimer.isAtStart, now >= newTaskDueAt { (dueAt, newTaskDueAt) = (now, .max) }
         return reclaimer
     }
 
     /// Switches to delete-only steps. Call this if a full disk has rejected the step.
     mutating func retryWithDeletes(now: UInt64) {
-        (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.shortestPause)
+        (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.minimumDelay)
     }
 
     /// Adopts the advanced reclaimer, and schedules the next step. Call this once the step's deletes are committed.
     mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wall: UInt64) {
         reclaimer = advanced
-        pausedUntil = now + max(hasMore ? Self.shortestPause : Self.retryPause, 4 * (now - begunAt))
+        pausedUntil = now + max(hasMore ? Self.minimumDelay : Self.retryDelay, 4 * (now - begunAt))
         let delay = advanced.nextDue.map { min($0 - min($0, wall), Self.idleInterval) } ?? Self.idleInterval
         dueAt = hasMore ? now : now + delay
     }

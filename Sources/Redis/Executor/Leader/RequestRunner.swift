@@ -11,7 +11,7 @@ extension ClusterLevel {
 struct RequestRunner {
     /// The divisor of the memory budget for a request that was in flight when a leader failed, perhaps for lack of
     /// memory.
-    private static let cautionFactor: Int = 8
+    private static let resendMemoryDivisor: Int = 8
     /// The multiple of its own size that such a request gets in addition, which covers a record for each of its keys.
     private static let argumentFactor: Int = 6
     private static let prefetchedSteps: Int = 256
@@ -27,7 +27,7 @@ struct RequestRunner {
     /// The index of the next request in its batch.
     var index = 0
     /// Whether a full disk may still accept pops, trims and acknowledgements.
-    var triesRemovals = true
+    var allowsRemovals = true
     /// Whether the group commit has a pop, trim or acknowledgement that stores values on a full disk.
     private(set) var hasRemovals = false
 
@@ -40,10 +40,11 @@ struct RequestRunner {
     /// - Returns: the response, and whether running the request again would have another effect.
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
-        records.beginUnit()
+        records.beginNextRequest()
         let limit: Int = records.limits.memoryBytes
         let memory: Int? =
-            request.hasLostLeader ? min(limit / Self.cautionFactor + Self.argumentFactor * request.bytes, limit) : nil
+            request.hasLostLeader
+            ? min(limit / Self.resendMemoryDivisor + Self.argumentFactor * request.bytes, limit) : nil
         if let memory { records.budget.limitMemory(to: memory) }
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
@@ -54,9 +55,9 @@ struct RequestRunner {
         do {
             let response = try respond(to: request, from: sender, in: batch, context)
             let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
-            let hasEffect = records.hasUnitWritten || context.hasPublished
-            let needsSpace = keyspace.reclaimsImmediately && storesValues
-            if needsSpace, !(triesRemovals && context.onlyRemoves) { throw CommandError.diskFull }
+            let hasEffect = records.hasRequestWritten || context.hasPublished
+            let needsSpace = keyspace.isFullDiskMode && storesValues
+            if needsSpace, !(allowsRemovals && context.onlyRemoves) { throw CommandError.diskFull }
             try check(response, hasEffect: hasEffect)
             hasRemovals = hasRemovals || needsSpace
             keyspace.unrecordedGarbage.add(garbage)
@@ -74,17 +75,17 @@ struct RequestRunner {
             // Letting this error escape would commit a part of the batch without its deduplication record.
             failure = CommandError("a stored record is corrupt; delete the key or restore it from a backup")
         }
-        records.rollBackUnit()
+        records.rollBackRequest()
         keyspace.outbox.rollBack(to: earlierPublications)
-        keyspace.forgetRoot()
+        keyspace.invalidateRootCache()
         return (.reply(failure.reply.encoded(as: request.version)), false)
     }
 
-    private var isDiskFull: Bool { keyspace.reclaimsImmediately || keyspace.pendingWriteSet != nil }
+    private var isDiskFull: Bool { keyspace.isFullDiskMode || keyspace.pendingWriteSet != nil }
 
     /// Whether the request has written more than deletes and `ReclaimNote`s.
     private var storesValues: Bool {
-        keyspace.records.hasUnitStoredValues { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
+        keyspace.records.hasRequestStoredValues { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
     }
 
     private func check(_ response: Response, hasEffect: Bool) throws {

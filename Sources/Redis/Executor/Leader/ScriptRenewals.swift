@@ -8,9 +8,9 @@ struct ScriptRenewals {
     /// The limits of a step, which is kept short because it delays clients.
     private static let stepScripts = 100
     private static let stepBytes = 1 << 20
-    private static let stepPause: UInt64 = 50
+    private static let stepDelay: UInt64 = 50
     /// The delay after a failed step, for example because a full disk rejected the renewals.
-    private static let retryPause: UInt64 = 1_000
+    private static let retryDelay: UInt64 = 1_000
 
     private var keys: Set<Key> = []
     private var pausedUntil: UInt64 = 0
@@ -37,6 +37,6 @@ struct ScriptRenewals {
     /// - Parameter renewed: empty if the step has failed.
     mutating func finish(_ renewed: [Key], now: UInt64) {
         keys.subtract(renewed)
-        pausedUntil = now + (renewed.isEmpty ? Self.retryPause : Self.stepPause)
+        pausedUntil = now + (renewed.isEmpty ? Self.retryDelay : Self.stepDelay)
     }
 }

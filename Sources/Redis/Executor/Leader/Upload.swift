@@ -11,7 +11,7 @@ struct Upload {
     }
 
     /// Milliseconds after which an upload without a new part is dropped.
-    private static let patience: UInt64 = 10_000
+    private static let idleTimeout: UInt64 = 10_000
 
     private var source: (sender: UInt64, isRead: Bool, id: UInt64)?
     private var parts: [Bytes] = []
@@ -32,7 +32,7 @@ struct Upload {
             return .rejected(.timeout)
         }
         parts.append(part.bytes)
-        expiresAt = now + Self.patience
+        expiresAt = now + Self.idleTimeout
         guard part.isLast else { return .incomplete }
         return .complete(exchange(&self, with: Upload()).parts)
     }

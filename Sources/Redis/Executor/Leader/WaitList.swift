@@ -40,22 +40,22 @@ struct WaitList {
         var isCancelled: Bool = false
     }
 
-    private struct Place {
+    private struct QueueEntry {
         let ticket: UInt64
         let id: ID
         /// Whether an element of this queue's key is reserved for this waiter, which has therefore been woken.
-        var isClaim: Bool = false
+        var isReserved: Bool = false
     }
 
     /// How many milliseconds a woken client has to retry before it stops holding up other waiters. It keeps its ticket.
-    private static let claimMilliseconds: UInt64 = 1_000
+    private static let reservationMilliseconds: UInt64 = 1_000
     /// The rate limit for removing cancelled waiters with many keys from wait queues, which keeps the event loop
     /// responsive.
     private static let removals: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
     /// The wait queue of each target, sorted by ticket.
-    private var queues: [Target: [Place]] = [:]
+    private var queues: [Target: [QueueEntry]] = [:]
     /// The wait queues of each stream's consumer groups.
     private var groupQueues: [Target: Set<Target>] = [:]
     /// When the stream of each consumer group's queue expires, in milliseconds since 1970.
@@ -111,7 +111,7 @@ struct WaitList {
         lastTicket = max(lastTicket, ticket)
         for target in distinct {
             let position = Self.position(of: ticket, in: queues[target] ?? [])
-            queues[target, default: []].insert(Place(ticket: ticket, id: id), at: position)
+            queues[target, default: []].insert(QueueEntry(ticket: ticket, id: id), at: position)
             if target.group != nil { groupQueues[target.withoutGroup, default: []].insert(target) }
         }
     }
@@ -126,12 +126,12 @@ struct WaitList {
     }
 
     @discardableResult
-    private mutating func leave(_ target: Target, _ id: ID, ticket: UInt64) -> Place? {
+    private mutating func leave(_ target: Target, _ id: ID, ticket: UInt64) -> QueueEntry? {
         guard var queue = queues.removeValue(forKey: target) else { return nil }
         let start = Self.position(of: ticket, in: queue)
-        let place: Place? = queue[start...].firstIndex { $0.id == id }.map { queue.remove(at: $0) }
+        let entry: QueueEntry? = queue[start...].firstIndex { $0.id == id }.map { queue.remove(at: $0) }
         if !queue.isEmpty { queues[target] = queue } else if target.group != nil { removeGroupQueue(target) }
-        return place
+        return entry
     }
 
     private mutating func removeGroupQueue(_ target: Target) {
@@ -144,8 +144,8 @@ struct WaitList {
     /// Wakes the target's first `count` waiters. Returns the waiters that were not already woken.
     mutating func wake(_ target: Target, count: Int, now: UInt64) -> [ID] {
         let indices: [Int] =
-            queues[target].map { queue in queue.indices.prefix(count).filter { !queue[$0].isClaim } } ?? []
-        return indices.compactMap { claim(target, at: $0, now: now) }
+            queues[target].map { queue in queue.indices.prefix(count).filter { !queue[$0].isReserved } } ?? []
+        return indices.compactMap { reserve(target, at: $0, now: now) }
     }
 
     /// Wakes all waiters, and returns the ones that were not already woken, in order of arrival. The cost does not
@@ -157,8 +157,8 @@ struct WaitList {
     }
 
     /// Reserves an element for the waiter at `index`. Returns the waiter unless it was already woken.
-    private mutating func claim(_ target: Target, at index: Int, now: UInt64) -> ID? {
-        queues[target]?[index].isClaim = true
+    private mutating func reserve(_ target: Target, at index: Int, now: UInt64) -> ID? {
+        queues[target]?[index].isReserved = true
         guard let id = queues[target]?[index].id, waiters[id]?.wokenAt == nil else { return nil }
         waiters[id]?.wokenAt = now
         return id
@@ -174,25 +174,25 @@ struct WaitList {
             guard var waiter = waiters.removeValue(forKey: id) else { continue }
             let count: Int = min(waiter.targets.count, waiter.charge.isExempt ? .max : allowance.removals)
             if !waiter.charge.isExempt { allowance.removals -= count }
-            vacated += waiter.targets.suffix(count).filter { leave($0, id, ticket: waiter.ticket)?.isClaim == true }
+            vacated += waiter.targets.suffix(count).filter { leave($0, id, ticket: waiter.ticket)?.isReserved == true }
             waiter.targets.removeLast(count)
             waiter.isCancelled = true
             if waiter.targets.isEmpty { quota.release(waiter.charge) } else { waiters[id] = waiter }
         }
         return vacated.compactMap { target in
-            queues[target]?.firstIndex { !$0.isClaim }.flatMap { claim(target, at: $0, now: now) }
+            queues[target]?.firstIndex { !$0.isReserved }.flatMap { reserve(target, at: $0, now: now) }
         }
     }
 
     /// The waiters that belong to these senders, were woken too long ago, or are partly cancelled.
     func abandoned(by senders: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
-            let isLate = waiter.wokenAt.map { now >= $0 + Self.claimMilliseconds } ?? false
+            let isLate = waiter.wokenAt.map { now >= $0 + Self.reservationMilliseconds } ?? false
             return isLate || waiter.isCancelled || senders.contains(id.sender) ? id : nil
         }.sorted()
     }
 
-    private static func position(of ticket: UInt64, in queue: [Place]) -> Int {
+    private static func position(of ticket: UInt64, in queue: [QueueEntry]) -> Int {
         var (low, high) = (0, queue.count)
         while low < high {
             let middle = (low + high) / 2

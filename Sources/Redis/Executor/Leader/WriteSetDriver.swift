@@ -22,9 +22,9 @@ final class WriteSetDriver {
     }
 
     /// How long a write set may go without a successful transaction before its clients stop waiting.
-    static let patience: UInt64 = 30_000
-    private static let retryPause: UInt64 = 20
-    private static let stallPause: UInt64 = 1_000
+    static let progressTimeout: UInt64 = 30_000
+    private static let retryDelay: UInt64 = 20
+    private static let stalledRetryDelay: UInt64 = 1_000
 
     /// The writes that wait for disk space. Set from the first rejection by a full disk until the write set has ended.
     private(set) var pending: PendingWrites?
@@ -77,20 +77,20 @@ final class WriteSetDriver {
         }
     }
 
-    /// Counts a backend flush as progress. A slow backend can take longer than `patience` to free capacity for the next
-    /// transaction.
+    /// Counts a backend flush as progress. A slow backend can take longer than `progressTimeout` to free capacity for
+    /// the next transaction.
     func noteFlush(now: UInt64) { progressedAt = now }
 
     /// - Parameter result: `nil` if there was no transaction.
     func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
         var isSuccess: Bool = false
         if case .transacted(true, _) = result { (isSuccess, progressedAt) = (true, now) }
-        pausedUntil = isSuccess ? now : now + Self.retryPause
+        pausedUntil = isSuccess ? now : now + Self.retryDelay
         switch (state, result) {
         case (.stalled, _):
-            pausedUntil = now + Self.stallPause
+            pausedUntil = now + Self.stalledRetryDelay
         case (.committing(let commit), let result?):
-            end(commit, commit.finish(result, wall: wall, mayRetry: now < progressedAt + Self.patience))
+            end(commit, commit.finish(result, wall: wall, mayRetry: now < progressedAt + Self.progressTimeout))
         case (.verifyingCorruption(let root), _) where isSuccess:
             corruptRoot = root
             reset()

@@ -21,13 +21,13 @@ struct RedisRecord {
     let role: Role
     /// Whether the record is certain to belong to Redis. HTTP clients may use keys of the same form, and a plain string
     /// does not show who wrote it.
-    let isCertain: Bool
+    let isCertainlyRedis: Bool
     /// Whether the record is in a key space that `FLUSHDB` or `FLUSHALL` created. Such spaces are reachable only
     /// through the root record.
-    private let isInLaterSpace: Bool
+    private let isInFlushCreatedSpace: Bool
 
     /// Whether the record is meaningless without other records of the database.
-    var isDependent: Bool { isCertain && role == .root || role == .structure || isInLaterSpace }
+    var isDependent: Bool { isCertainlyRedis && role == .root || role == .structure || isInFlushCreatedSpace }
 
     static func root(of database: String) -> Key { Key(unchecked: Array("\(database)!root".utf8)) }
 
@@ -44,8 +44,8 @@ struct RedisRecord {
             role = RedisRecordValue.tree(ofHead: entry.value) == nil ? .value : .structure
         }
         database = name.database
-        isCertain = hasEnvelope
-        isInLaterSpace = name.space != nil && !RedisRecordValue.isVisible(name, root: nil)
+        isCertainlyRedis = hasEnvelope
+        isInFlushCreatedSpace = name.space != nil && !RedisRecordValue.isVisible(name, root: nil)
     }
 
     #if Redis
@@ -53,11 +53,11 @@ struct RedisRecord {
     /// The job ID in a restore's marker; `nil` if the root record is not such a marker.
     static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
-    static func needsFullLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
+    static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
     #else
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { [] }
     static func job(inRoot value: [UInt8]) -> UInt64? { nil }
     static func hasWriteSet(root value: [UInt8]) -> Bool { false }
-    static func needsFullLevel(_ value: [UInt8]) -> Bool { false }
+    static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { false }
     #endif
 }

@@ -32,17 +32,20 @@ final class RedisRestore {
 
     /// Whether the reclaimer or a client may change the record while the restore runs.
     func isUnprotected(_ record: RedisRecord) -> Bool {
-        databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)
+        databases[record.database]?.isCertainlyRedis == true && !paused.contains(record.database)
+            && isFullyInScope(record.database)
     }
 
     /// Skips the databases that cannot be merged with the snapshot, so that they do not block the other keys.
     /// - Returns: a message for each skipped database.
     func skipConflicts(of source: RestoreSource) async throws -> [String] {
         var messages: [String: String] = [:]
-        for name in databases.keys where isWhole(name) {
+        for name in databases.keys where isFullyInScope(name) {
             let root: ImportEntry? = try await Self.root(name, target)
             if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
-            guard databases[name]?.isCertain == true, try await conflict(in: name, root: root) != nil else { continue }
+            guard databases[name]?.isCertainlyRedis == true, try await conflict(in: name, root: root) != nil else {
+                continue
+            }
             databases[name] = nil
             messages[name] =
                 "skipped \(Self.title(name)), because it has changed and cannot be merged with the snapshot. To return "
@@ -60,27 +63,28 @@ final class RedisRestore {
         for (name, root) in zip(names, roots) {
             if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
             guard let database = databases[name] else { continue }
-            if database.needsFullLevel, !target.hasFullLevel {
-                throw Self.refusal(
-                    name, "it has a stream or a large command that needs cluster level \(RestoreTarget.fullLevel)",
+            if database.needsFullRestoreLevel, !target.hasFullRestoreLevel {
+                throw Self.restoreError(
+                    name,
+                    "it has a stream or a large command that needs cluster level \(RestoreTarget.fullRestoreLevel)",
                     "Upgrade all nodes and run `kv upgrade finish`, or copy its keys with `kv import redis://`")
             }
-            guard isWhole(name) else {
+            guard isFullyInScope(name) else {
                 guard database.hasDependentRecords else { continue }
-                throw Self.refusal(
+                throw Self.restoreError(
                     name, "the prefix covers only a part of it, and its records depend on each other",
                     "Save and restore the whole prefix '\(name)'")
             }
-            guard database.isCertain else { continue }
+            guard database.isCertainlyRedis else { continue }
             if mode != .replace {
                 if let conflict = try await conflict(in: name, root: root) { throw conflict }
-            } else if !target.hasFullLevel {
-                throw Self.refusal(
-                    name, "replacing it needs cluster level \(RestoreTarget.fullLevel)",
+            } else if !target.hasFullRestoreLevel {
+                throw Self.restoreError(
+                    name, "replacing it needs cluster level \(RestoreTarget.fullRestoreLevel)",
                     "Upgrade all nodes and run `kv upgrade finish`")
             }
             if let size = database.largestStructure, let reason = try await target.rejection(of: size) {
-                throw Self.refusal(
+                throw Self.restoreError(
                     name,
                     "the cluster rejects a part of a collection, \(ImportReport.quoted(size.key.bytes)): \(reason)",
                     "Raise limits.max_value_bytes to at least \(size.length)")
@@ -90,12 +94,15 @@ final class RedisRestore {
 
     func pauseAll() async throws {
         // A binary that was built without the Redis package trait has no marker.
-        guard target.hasFullLevel, !pause.marker.isEmpty else { return }
-        let names: [String] = databases.filter { isWhole($0) && ($1.isCertain || mode == .replace) }.keys.sorted()
+        guard target.hasFullRestoreLevel, !pause.marker.isEmpty else { return }
+        let names: [String] = databases.filter { isFullyInScope($0) && ($1.isCertainlyRedis || mode == .replace) }.keys
+            .sorted()
         // A full disk accepts the pause marker. Without `--replace`, however, the restore deletes nothing to free
         // space, so it could never end the pause.
-        for name in names where mode != .replace { try await target.requireSpace(beside: RedisRecord.root(of: name)) }
-        for name in names where databases[name]?.isCertain == true {
+        for name in names where mode != .replace {
+            try await target.requireSpace(inPartitionOf: RedisRecord.root(of: name))
+        }
+        for name in names where databases[name]?.isCertainlyRedis == true {
             Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
         }
         let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [pause] in try await pause.begin($0) }
@@ -113,7 +120,7 @@ final class RedisRestore {
     /// - Returns: a message for each database that is not restored.
     func resumeAll(except corrupt: Set<String>) async throws -> [String] {
         // Remove the marker anyway if the keys may belong to HTTP clients and only look like a database.
-        let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertain == true }
+        let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertainlyRedis == true }
         let names: [String] = paused.subtracting(held).sorted()
         let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
             try await pause.end($0, root: databases[$0]?.root)
@@ -125,7 +132,7 @@ final class RedisRestore {
             }
     }
 
-    private func isWhole(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
+    private func isFullyInScope(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
 
     /// Returns an error if the target's database cannot be merged with the snapshot. Redis keys that are stored as a
     /// single record can be merged like ordinary keys. All other records must be absent or equal to the snapshot's.
@@ -134,7 +141,7 @@ final class RedisRestore {
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
         let interrupted: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
         if let interrupted, interrupted != job {
-            return Self.refusal(name, "another restore of it is running or was interrupted", remedy)
+            return Self.restoreError(name, "another restore of it is running or was interrupted", remedy)
         }
         let hasOtherRoot: Bool = interrupted == nil && root?.value != databases[name]?.root?.value
         var isMixed: Bool = hasOtherRoot && root != nil
@@ -149,9 +156,9 @@ final class RedisRestore {
             }
         }
         guard isMixed else { return nil }
-        return Self.refusal(
+        return Self.restoreError(
             name, "it has changed since the snapshot, and mixing the two states would hide keys or corrupt collections",
-            target.hasFullLevel ? remedy : "Stop its clients and run `kv del --prefix '\(name)'` first")
+            target.hasFullRestoreLevel ? remedy : "Stop its clients and run `kv del --prefix '\(name)'` first")
     }
 
     private static func root(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {
@@ -167,7 +174,7 @@ final class RedisRestore {
         }
     }
 
-    private static func refusal(_ database: String, _ cause: String, _ remedy: String) -> CommandFailure {
+    private static func restoreError(_ database: String, _ cause: String, _ remedy: String) -> CommandFailure {
         CommandFailure(.error, "cannot restore \(title(database)): \(cause). \(remedy)")
     }
 }

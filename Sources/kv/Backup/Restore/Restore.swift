@@ -31,7 +31,7 @@ final class Restore {
         self.target = target
         self.mode = mode
         self.tokens = tokens
-        survey = SnapshotSurvey(scope: prefix, partitions: partitions, isExpiryExact: target.hasFullLevel)
+        survey = SnapshotSurvey(scope: prefix, partitions: partitions, isExpiryExact: target.hasFullRestoreLevel)
         writer = RestoreWriter(target, survey, mode: mode)
     }
 
@@ -78,7 +78,7 @@ final class Restore {
             if !isReported, writer.counts.deleted > 0 {
                 Output.note("the restore is incomplete: \(writer.counts.summary(mode))")
             }
-            if floor.isAnnounced { await report(.interrupted) }
+            if floor.isStartRecorded { await report(.interrupted) }
             throw error
         }
     }
@@ -89,7 +89,7 @@ final class Restore {
         let counts: RestoreCounts = writer.counts
         let numbers: [(String, Int)] = [
             ("written", counts.written), ("present", counts.present), ("deleted", counts.deleted),
-            ("skipped", counts.gone + counts.different.count), ("rejected", counts.rejected),
+            ("skipped", counts.deletedOrExpired + counts.different.count), ("rejected", counts.rejected),
         ]
         await SnapshotReport(client: target.client, target: target.options).send(
             "restore", outcome: outcome,
@@ -175,7 +175,7 @@ final class Restore {
         if counts.shortened > 0 {
             Output.note(
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
-                    + "cluster level \(RestoreTarget.fullLevel)")
+                    + "cluster level \(RestoreTarget.fullRestoreLevel)")
         }
         // If a database of a lost partition was skipped, report the restore as interrupted, so that `kv status` keeps
         // reminding the operator to restore it.

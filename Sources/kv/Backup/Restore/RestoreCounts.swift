@@ -19,7 +19,7 @@ struct RestoreCounts {
     var written: Int = 0
     var present: Int = 0
     /// The number of keys that are deleted or expired in the snapshot.
-    var gone: Int = 0
+    var deletedOrExpired: Int = 0
     var deleted: Int = 0
     var rejected: Int = 0
     /// The number of keys whose TTL was shortened to the limit of an older cluster.
@@ -31,11 +31,11 @@ struct RestoreCounts {
     /// The Redis databases that must not be used in their current state.
     var corrupt: Set<String> = []
 
-    var all: Int { written + present + gone + rejected + different.count }
+    var all: Int { written + present + deletedOrExpired + rejected + different.count }
 
     func summary(_ mode: RestoreMode) -> String {
         "\(written) written, " + (mode == .replace ? "\(deleted) deleted" : "\(present) already present")
-            + (gone == 0 ? "" : ", \(gone) skipped (deleted or expired)")
+            + (deletedOrExpired == 0 ? "" : ", \(deletedOrExpired) skipped (deleted or expired)")
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 

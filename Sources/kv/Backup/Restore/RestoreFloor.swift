@@ -20,7 +20,7 @@ struct RestoreFloor {
     private var floor: UInt64 = 0
 
     /// Whether the cluster has recorded the start of the restore.
-    private(set) var isAnnounced: Bool = false
+    private(set) var isStartRecorded: Bool = false
 
     /// If the versions cannot be raised, throws if `isRequired` is set, and otherwise prints a warning.
     /// - Parameters:
@@ -53,7 +53,7 @@ struct RestoreFloor {
             {
                 guard .now < deadline ?? .now + WritePurpose.spaceTimeout else { throw failure }
                 if deadline == nil, let freeSpace {
-                    await announce()
+                    await recordStart()
                     try await freeSpace()
                 }
                 deadline = deadline ?? .now + WritePurpose.spaceTimeout
@@ -65,7 +65,7 @@ struct RestoreFloor {
     /// had versions.
     private mutating func raiseAll(above highest: UInt64) async throws {
         guard let support else { return }
-        guard support.mayRaiseVersions else { return await announce() }
+        guard support.mayRaiseVersions else { return await recordStart() }
         let (counter, partitions): (UInt64, Int) = (max(highest, minimum), support.partitions)
         guard let wanted = VersionFloor.above(counter, now: startedAt) else {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
@@ -74,7 +74,7 @@ struct RestoreFloor {
         // Raise partition 0 first. Snapshot headers record its counter, so it must not lag after an interrupted
         // restore.
         try await Self.raise(0, to: wanted, target, scope: scope)
-        isAnnounced = true
+        isStartRecorded = true
         try await withThrowingTaskGroup(of: Void.self) { [target] group in
             for partition in 1..<partitions {
                 if partition > Self.concurrency { try await group.next() }
@@ -87,9 +87,9 @@ struct RestoreFloor {
 
     /// Records the start of the restore in the cluster, without raising versions. Servers recognize the start by the
     /// request for partition 0, even if they reject that request.
-    private mutating func announce() async {
-        guard !isAnnounced else { return }
-        isAnnounced = true
+    private mutating func recordStart() async {
+        guard !isStartRecorded else { return }
+        isStartRecorded = true
         _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: scope)
     }
 
@@ -114,8 +114,8 @@ struct RestoreFloor {
             group.addTask {
                 while true {
                     try await Task.sleep(for: .seconds(1))
-                    guard let full = await target.fullDisk(in: partition) else { continue }
-                    throw WritePurpose.lackOfSpace(full, "cannot raise the cluster's versions")
+                    guard let full = await target.diskFullError(in: partition) else { continue }
+                    throw WritePurpose.diskFullFailure(full, "cannot raise the cluster's versions")
                 }
             }
             defer { group.cancelAll() }

@@ -29,7 +29,7 @@ struct RestoreTarget: Sendable {
     }
 
     /// The first cluster level whose nodes accept expiry times and pause a Redis database during a restore.
-    static let fullLevel: Int = 9
+    static let fullRestoreLevel: Int = 9
     private static let concurrency: Int = 32
 
     let client: CommandClient
@@ -51,7 +51,7 @@ struct RestoreTarget: Sendable {
         store = try await client.store()
     }
 
-    var hasFullLevel: Bool { support?.level ?? 0 >= Self.fullLevel }
+    var hasFullRestoreLevel: Bool { support?.level ?? 0 >= Self.fullRestoreLevel }
 
     /// Visits the keys with a prefix. Uses the binary backup pages, because JSON can make a value six times as long.
     func scan(_ prefix: [UInt8], _ visit: (Stored) -> Void) async throws {
@@ -142,7 +142,7 @@ struct RestoreTarget: Sendable {
 
     /// Returns the error if the partition rejects writes for lack of space; `nil` if writes succeed or fail for another
     /// reason.
-    func fullDisk(in partition: Int) async -> CommandFailure? {
+    func diskFullError(in partition: Int) async -> CommandFailure? {
         let keys = (0..<1_000_000).lazy.map { Key(unchecked: Array("\($0)".utf8)) }
         guard let count = support?.partitions,
             let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
@@ -156,7 +156,7 @@ struct RestoreTarget: Sendable {
     }
 
     /// Throws if the key's partition keeps rejecting values for lack of space.
-    func requireSpace(beside key: Key) async throws {
+    func requireSpace(inPartitionOf key: Key) async throws {
         try await retrying(key) { try await probe("\(key)/probe") }
     }
 

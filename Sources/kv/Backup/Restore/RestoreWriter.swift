@@ -15,7 +15,7 @@ final class RestoreWriter {
         self.mode = mode
         writer = ImportWriter(
             store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring,
-            isExpiryExact: target.hasFullLevel)
+            isExpiryExact: target.hasFullRestoreLevel)
     }
 
     func endProgress() { bar.end() }
@@ -31,7 +31,7 @@ final class RestoreWriter {
             guard survey.covers(entry) else { continue }
             let record = RedisRecord(entry)
             if !saved.isLive(at: now) {
-                counts.gone += 1
+                counts.deletedOrExpired += 1
                 survey.index.remove(entry.key)
             } else if record?.role == .deduplication {
                 replies.append(entry)
@@ -67,8 +67,8 @@ final class RestoreWriter {
     private func count(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
         counts.written += outcome.written
         counts.present += outcome.present
-        counts.gone += outcome.expired
-        if outcome.written > 0, !writer.isExpiryExact, entry.expiresAt > now + ImportWriter.longestTTL {
+        counts.deletedOrExpired += outcome.expired
+        if outcome.written > 0, !writer.isExpiryExact, entry.expiresAt > now + ImportWriter.maximumTTLMilliseconds {
             counts.shortened += 1
         }
         if outcome.expired > 0 { survey.index.remove(entry.key) }

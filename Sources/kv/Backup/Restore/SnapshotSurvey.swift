@@ -11,13 +11,13 @@ final class SnapshotSurvey {
 
     struct Database {
         var root: ImportEntry?
-        var isCertain = false
+        var isCertainlyRedis = false
         var hasDependentRecords = false
-        var needsFullLevel: Bool = false
+        var needsFullRestoreLevel: Bool = false
         var largestStructure: Size?
 
         mutating func add(_ record: RedisRecord) {
-            isCertain = isCertain || record.isCertain
+            isCertainlyRedis = isCertainlyRedis || record.isCertainlyRedis
             hasDependentRecords = hasDependentRecords || record.isDependent
         }
     }
@@ -34,7 +34,7 @@ final class SnapshotSurvey {
     private(set) var highestCounter: UInt64 = 0
     private(set) var largest: Size?
     private(set) var records: UInt64 = 0
-    private var sharedBytes: [UInt8]?
+    private var commonPrefixBytes: [UInt8]?
 
     init(scope: [UInt8], partitions: PartitionSelection? = nil, isExpiryExact: Bool) {
         self.scope = scope
@@ -56,7 +56,7 @@ final class SnapshotSurvey {
     /// The longest common prefix of all live keys; `nil` if there are none. A token that may write these keys may also
     /// list the prefix.
     var commonPrefix: [UInt8]? {
-        guard var bytes = sharedBytes else { return nil }
+        guard var bytes = commonPrefixBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }
         return bytes
     }
@@ -99,7 +99,9 @@ final class SnapshotSurvey {
         if let record {
             var database: Database = databases[record.database] ?? Database()
             database.add(record)
-            if record.isCertain, RedisRecord.needsFullLevel(entry.value) { database.needsFullLevel = true }
+            if record.isCertainlyRedis, RedisRecord.needsFullRestoreLevel(entry.value) {
+                database.needsFullRestoreLevel = true
+            }
             if record.role == .root { database.root = entry }
             if record.role == .structure, size.length > database.largestStructure?.length ?? -1 {
                 database.largestStructure = size
@@ -109,8 +111,8 @@ final class SnapshotSurvey {
         }
         index.add(entry, isStructure: record?.role == .structure)
         if size.length > largest?.length ?? -1 { largest = size }
-        if sharedBytes.map(entry.key.hasPrefix) != true {
-            sharedBytes = zip(sharedBytes ?? entry.key.bytes, entry.key.bytes).prefix { $0 == $1 }.map(\.0)
+        if commonPrefixBytes.map(entry.key.hasPrefix) != true {
+            commonPrefixBytes = zip(commonPrefixBytes ?? entry.key.bytes, entry.key.bytes).prefix { $0 == $1 }.map(\.0)
         }
     }
 }

@@ -24,7 +24,7 @@ struct InternalRecordFilter: Sendable {
 
     /// Advances a cursor past the section of internal records that it points into, because a section may have millions
     /// of records.
-    static func skipping(_ cursor: String) -> String {
+    static func skippingInternalRecords(_ cursor: String) -> String {
         guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isGenerated,
             let section = name.section
         else { return cursor }
@@ -40,7 +40,7 @@ struct InternalRecordFilter: Sendable {
             if RedisRecordName(entry.key)?.section == .root { value = try await reader.get(entry.key)?.bytes }
             if !Self.hides(entry.key, value: value) { visible.keys.append(entry) }
         }
-        visible.nextCursor = page.nextCursor.map(Self.skipping)
+        visible.nextCursor = page.nextCursor.map(Self.skippingInternalRecords)
         return visible
     }
 

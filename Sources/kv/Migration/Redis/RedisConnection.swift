@@ -123,8 +123,8 @@ struct RedisConnection: Sendable {
             guard greeting.errorCode == "NOAUTH" else { return }
             throw CommandFailure(.error, "\(url) requires a password or token; see `kv import --help`")
         }
-        let words = ["AUTH", url.user, password].compactMap { $0.map { Bytes($0) } }
-        guard let code = try await send([words], budget: 1 << 20)[0].errorCode else { return }
+        let authCommand = ["AUTH", url.user, password].compactMap { $0.map { Bytes($0) } }
+        guard let code = try await send([authCommand], budget: 1 << 20)[0].errorCode else { return }
         // Do not print the server's error, because it may quote the password.
         let cause = code == "WRONGPASS" ? "the user name, password or token is wrong" : "it may not use passwords"
         throw CommandFailure(.error, "cannot authenticate at \(url): \(cause)")

@@ -34,7 +34,7 @@ struct RedisGroupCopier: Sendable {
     let key: Bytes
 
     /// Returns why groups cannot be copied, and whether the stream may have any; `nil` if they can be copied.
-    func obstacle() async throws -> (cause: String, mayHaveGroups: Bool)? {
+    func unsupportedReason() async throws -> (cause: String, mayHaveGroups: Bool)? {
         let groups: Reply = try await source.call(RedisCommand("XINFO", Bytes("GROUPS"), key), budget: Self.replyBytes)
         guard groups.errorCode == nil else { return ("the source rejects XINFO", true) }
         let probe: Reply = try await target.call(RedisCommand("XPENDING", RedisKeyCopier.temporaryKey(), Bytes("g")))
@@ -95,7 +95,7 @@ struct RedisGroupCopier: Sendable {
                 cursor = Self.start(after: page)
                 let end: Bytes? = cursor == nil ? nil : page.last?.id
                 let copies: [Pending] = try await pending(at: target, name, from: start, through: end)
-                guard try await agree(page, copies) else { return false }
+                guard try await pendingEntriesMatch(page, copies) else { return false }
             }
         }
         return true
@@ -103,7 +103,7 @@ struct RedisGroupCopier: Sendable {
 
     /// Whether the pending entries match. XCLAIM cannot recreate a pending entry whose stream entry was deleted, so
     /// only such entries may be missing from `copies`.
-    private func agree(_ originals: [Pending], _ copies: [Pending]) async throws -> Bool {
+    private func pendingEntriesMatch(_ originals: [Pending], _ copies: [Pending]) async throws -> Bool {
         let copied: Set<Bytes> = Set(copies.map(\.id))
         guard originals.filter({ copied.contains($0.id) }).map(\.state) == copies.map(\.state) else { return false }
         for entry in originals where !copied.contains(entry.id) {
@@ -137,7 +137,7 @@ struct RedisGroupCopier: Sendable {
     private func write(_ commands: [RedisCommand], to temporary: Bytes) async throws {
         for start in stride(from: 0, to: commands.count, by: RedisElements.maximumCount) {
             let part: [RedisCommand] = Array(commands[start...].prefix(RedisElements.maximumCount))
-            let expiry: RedisCommand = RedisCommand("EXPIRE", temporary, RedisKeyCopier.temporarySeconds)
+            let expiry: RedisCommand = RedisCommand("EXPIRE", temporary, RedisKeyCopier.temporaryKeyTTLSeconds)
             for reply in try await target.transaction(part + [expiry]) { try reply.requireSuccess() }
         }
     }

@@ -115,7 +115,7 @@ struct RedisImporter {
     /// this: every node serves the same data, and proxies hide servers.
     private func requireDistinctDatabases() async throws {
         let marker = RedisKeyCopier.temporaryKey()
-        try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporarySeconds))
+        try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporaryKeyTTLSeconds))
             .requireSuccess()
         let found = try await source.call(RedisCommand("EXISTS", marker))
         try await target.call(RedisCommand("DEL", marker)).requireSuccess()

@@ -39,7 +39,7 @@ struct RedisKeyCopier: Sendable {
     private static let shortListElements: Int = 200_000
     private static let shortListBytes: Int = 16 << 20
     /// The TTL of temporary keys, so that an interrupted import does not leave them behind.
-    static let temporarySeconds = Bytes("3600")
+    static let temporaryKeyTTLSeconds = Bytes("3600")
     /// The difference up to which two expiry times count as equal, because latency shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
 
@@ -99,11 +99,14 @@ struct RedisKeyCopier: Sendable {
         var warning: String?
         if type == .stream {
             let groups: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
-            if let obstacle = try await groups.obstacle() {
+            if let unsupportedReason = try await groups.unsupportedReason() {
                 guard original.length > 0 else {
-                    return Result(status: .omitted, warning: "an empty stream is not imported: \(obstacle.cause)")
+                    return Result(
+                        status: .omitted, warning: "an empty stream is not imported: \(unsupportedReason.cause)")
                 }
-                if obstacle.mayHaveGroups { warning = "consumer groups are not imported: \(obstacle.cause)" }
+                if unsupportedReason.mayHaveGroups {
+                    warning = "consumer groups are not imported: \(unsupportedReason.cause)"
+                }
             } else {
                 original.groups = groups
             }
@@ -179,13 +182,13 @@ struct RedisKeyCopier: Sendable {
         while let chunk = try await reader.next() {
             let replies = try await target.transaction(
                 chunk.additions(to: temporary) + [
-                    RedisCommand("EXPIRE", temporary, Self.temporarySeconds), original.type.length(of: temporary),
+                    RedisCommand("EXPIRE", temporary, Self.temporaryKeyTTLSeconds), original.type.length(of: temporary),
                 ])
             for reply in replies { try reply.requireSuccess() }
             length = try replies[replies.count - 1].integer()
         }
         // The lengths differ if the source changed, or if the temporary key expired or was deleted.
-        guard length == original.length, try await reader.isUnshifted() else {
+        guard length == original.length, try await reader.stillMatchesSource() else {
             throw Changed(
                 isShortList: original.type == .list && reader.offset <= Self.shortListElements
                     && reader.size <= Self.shortListBytes)

@@ -15,12 +15,12 @@ final class RedisPipeline: ChannelInboundHandler {
         let promise: EventLoopPromise<[Reply]>
     }
 
-    struct Broken: Error, CustomStringConvertible {
+    struct ConnectionError: Error, CustomStringConvertible {
         let description: String
     }
 
     /// How long to wait for data from the server. This exceeds the longest `timeout_ms` of a listener.
-    private static let silenceSeconds: Int64 = 70
+    private static let readTimeoutSeconds: Int64 = 70
 
     private var context: ChannelHandlerContext?
     private var waiting = CircularBuffer<Request>()
@@ -36,7 +36,7 @@ final class RedisPipeline: ChannelInboundHandler {
 
     func send(_ request: Request) {
         guard failure == nil, let context else {
-            return request.promise.fail(failure ?? Broken(description: "the connection is closed"))
+            return request.promise.fail(failure ?? ConnectionError(description: "the connection is closed"))
         }
         waiting.append(request)
         if waiting.count == 1 { restartTimer() }
@@ -60,18 +60,19 @@ final class RedisPipeline: ChannelInboundHandler {
                 replies = []
             }
         } catch {
-            return fail(Broken(description: "the response is not in the Redis protocol"))
+            return fail(ConnectionError(description: "the response is not in the Redis protocol"))
         }
         if waiting.isEmpty, input.readableBytes > 0 {
             // Redis rejects a connection with an unsolicited message, for example in protected mode.
-            return fail(Broken(description: "the server sent: \(Bytes(input.readableBytesView.prefix(128)).text)"))
+            return fail(
+                ConnectionError(description: "the server sent: \(Bytes(input.readableBytesView.prefix(128)).text)"))
         }
         input.discardReadBytes()
         restartTimer()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail(Broken(description: "the server closed the connection"))
+        fail(ConnectionError(description: "the server closed the connection"))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(error) }
@@ -79,8 +80,8 @@ final class RedisPipeline: ChannelInboundHandler {
     private func restartTimer() {
         timer?.cancel()
         guard !waiting.isEmpty else { return }
-        timer = context?.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Self.silenceSeconds)) {
-            self.fail(Broken(description: "there was no response within \(Self.silenceSeconds) s"))
+        timer = context?.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Self.readTimeoutSeconds)) {
+            self.fail(ConnectionError(description: "there was no response within \(Self.readTimeoutSeconds) s"))
         }
     }
 

@@ -53,7 +53,7 @@ struct RedisValueReader {
 
     /// Whether the elements that were read still match the source. Lists are read by index, so a concurrent pop or trim
     /// can shift elements from a later page to an earlier page without changing the length.
-    func isUnshifted() async throws -> Bool {
+    func stillMatchesSource() async throws -> Bool {
         guard type == .list, replies > 1 else { return true }
         var again: RedisValueReader = RedisValueReader(
             source, key: key, type: type, budget: budget, valueLimit: valueLimit)

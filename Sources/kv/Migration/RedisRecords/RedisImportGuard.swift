@@ -49,8 +49,10 @@ struct RedisImportGuard: ImportSource {
                 try database.add(entry, named: name)
                 continue
             }
-            guard name.space != nil, let obstacle = try await obstacle(to: entry, name) else { return item }
-            return .failure("\(ImportReport.quoted(entry.key.bytes)): \(obstacle)")
+            guard name.space != nil, let rejectionReason = try await rejectionReason(to: entry, name) else {
+                return item
+            }
+            return .failure("\(ImportReport.quoted(entry.key.bytes)): \(rejectionReason)")
         }
         return nil
     }
@@ -63,7 +65,7 @@ struct RedisImportGuard: ImportSource {
         }
     }
 
-    private mutating func obstacle(to entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
+    private mutating func rejectionReason(to entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
         let database: Stored = try await inspect(name.database)
         if database.root != nil, !RedisRecordValue.isVisible(name, root: database.root) {
             return "Redis clients would not see it, because FLUSHDB or FLUSHALL has changed the prefixes of the "

@@ -20,7 +20,8 @@ enum ExtremeMessageChecks {
                     }
                 }
                 let highest = ballots.reduce(cluster.controller.map?.epoch ?? 0, max)
-                try expect(highest < CounterRange.plausible + 1 << 42, "seed \(seed) raised a counter to \(highest)")
+                try expect(
+                    highest < CounterRange.plausibleLimit + 1 << 42, "seed \(seed) raised a counter to \(highest)")
             }
         }
     }

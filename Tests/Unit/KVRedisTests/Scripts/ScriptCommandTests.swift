@@ -58,7 +58,7 @@ import Testing
     @Test func evalStoresNothingOnAFullDisk() throws {
         let arguments = ["eval", "return 7", "0"].map { Bytes($0.utf8) }
         let reply = try redis.commit {
-            $0.keyspace.reclaimsImmediately = true
+            $0.keyspace.isFullDiskMode = true
             return try $0.call(CommandTable.resolve(arguments), arguments)
         }
         #expect(reply == .integer(7) && redis.records.isEmpty)

@@ -29,7 +29,7 @@ final class ConsumerGroup {
     let number: Int
     private(set) var lastID: StreamID = .min
     private(set) var entriesRead: Int64?
-    private var names: [Int: Bytes] = [:]
+    private var consumerNames: [Int: Bytes] = [:]
 
     private var items: GroupTree { stream.groupTree }
     private var tree: Tree { items.tree }
@@ -102,15 +102,15 @@ final class ConsumerGroup {
     }
 
     func name(ofConsumer number: Int) throws -> Bytes {
-        if let name = names[number] { return name }
+        if let name = consumerNames[number] { return name }
         guard let name = try tree.get(prefix(.name, number)) else { throw tree.store.corrupt }
         try tree.store.budget.hold(element: name)
-        names[number] = name
+        consumerNames[number] = name
         return name
     }
 
     /// Returns the consumer, and creates it if it does not exist.
-    func join(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
+    func findOrCreateConsumer(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
         if let consumer = try consumer(named: name) { return consumer }
         try tree.store.keyspace.checkLength(name.count)
         let consumer: Consumer = Consumer(name: name, number: stream.newNumber(), seenAt: context.now)
@@ -125,7 +125,7 @@ final class ConsumerGroup {
     func noteAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
         // Skip the periodic update on a full disk, where this write alone would make the command fail.
         let isDue: Bool =
-            now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.reclaimsImmediately
+            now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.isFullDiskMode
         guard isActive || isDue || stream.isChanged else { return }
         var consumer: Consumer = consumer
         consumer.seenAt = now

@@ -7,7 +7,7 @@ import KVProtocols
 final class EntryStream {
     /// The number of written records at which a request stops sweeping destroyed groups, so that the sweep cannot make
     /// the request fail.
-    private static let sweepingWrites: Int = 100
+    private static let sweepWriteLimit: Int = 100
 
     let key: Bytes
     let exists: Bool
@@ -158,7 +158,7 @@ final class EntryStream {
         guard isChanged else { return }
         let records: RecordSet = keyspace.records
         if let group = metadata.destroyedGroups.last,
-            records.limits.writtenRecords - records.remainingWrites < Self.sweepingWrites,
+            records.limits.writtenRecords - records.remainingWrites < Self.sweepWriteLimit,
             try groupTree.sweep(group: group)
         {
             metadata.destroyedGroups.removeLast()

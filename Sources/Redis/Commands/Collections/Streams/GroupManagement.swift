@@ -39,7 +39,7 @@ enum GroupManagement {
             try group?.destroy()
             reply = .integer(group == nil ? 0 : 1)
         case "createconsumer":
-            _ = try ConsumerGroup.open(arguments[3], of: stream).join(arguments[4], context)
+            _ = try ConsumerGroup.open(arguments[3], of: stream).findOrCreateConsumer(arguments[4], context)
             reply = .integer(stream.isChanged ? 1 : 0)
         default:
             let group: ConsumerGroup = try .open(arguments[3], of: stream)

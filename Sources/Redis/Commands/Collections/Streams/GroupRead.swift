@@ -26,7 +26,7 @@ struct GroupRead {
             let group: ConsumerGroup = try .open(
                 names.group, at: key, context, errorSuffix: " in XREADGROUP with GROUP option")
             let seen: StreamID? = try Self.lastSeen(arguments[position + options.keys.count])
-            let consumer: ConsumerGroup.Consumer = try group.join(names.consumer, context)
+            let consumer: ConsumerGroup.Consumer = try group.findOrCreateConsumer(names.consumer, context)
             let entries: [Reply] =
                 if let seen { try history(after: seen, group, consumer) } else { try deliver(group, to: consumer) }
             // The retry of a blocked client counts as an attempt only if it gets entries.

@@ -32,7 +32,7 @@ struct StreamClaim {
         }
         while !rest.isEmpty { try claim.parseOption(&rest) }
         if claim.lastID > group.lastID { try group.move(to: claim.lastID, entriesRead: group.entriesRead) }
-        let consumer: ConsumerGroup.Consumer = try group.join(arguments[3], context)
+        let consumer: ConsumerGroup.Consumer = try group.findOrCreateConsumer(arguments[3], context)
         var claimed: [Reply] = []
         for id in ids {
             let old: ConsumerGroup.Pending? = try group.pending(id)
@@ -83,7 +83,7 @@ struct StreamClaim {
             }
         }
         let group: ConsumerGroup = try .open(arguments[2], at: arguments[1], context)
-        let consumer: ConsumerGroup.Consumer = try group.join(arguments[3], context)
+        let consumer: ConsumerGroup.Consumer = try group.findOrCreateConsumer(arguments[3], context)
         var allowance: DeliveryAllowance = DeliveryAllowance(context)
         limit = min(limit, allowance.remainingEntries)
         let ranks: Range<Int> = try group.pendingRanks(from: cursor ?? .min)

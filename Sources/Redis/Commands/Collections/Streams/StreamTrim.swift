@@ -7,7 +7,7 @@ struct StreamTrim {
 
     /// The size of the blocks that approximate trimming removes. It matches the size of Redis's nodes, so that trimming
     /// retains about as many entries as in Redis.
-    private static let block = (entries: 100, bytes: 4_096)
+    private static let blockSize = (entries: 100, bytes: 4_096)
     /// The limits of one approximate trim, which keep it within the command limits however large the backlog is.
     private static let approximateLimit = (entries: 10_000, bytes: 2 << 20)
 
@@ -71,7 +71,8 @@ struct StreamTrim {
         try stream.forEachSize(in: 0..<min(excess, limit)) { size in
             seen = (seen.entries + 1, seen.bytes + size)
             let isFull =
-                seen.entries - complete.entries == Self.block.entries || seen.bytes - complete.bytes >= Self.block.bytes
+                seen.entries - complete.entries == Self.blockSize.entries
+                || seen.bytes - complete.bytes >= Self.blockSize.bytes
             if isFull || seen.entries == stream.count { complete = seen }
             return complete.bytes < Self.approximateLimit.bytes
         }

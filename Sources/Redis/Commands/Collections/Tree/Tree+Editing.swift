@@ -5,14 +5,14 @@ extension Tree {
 
     /// Where an overfull node is split. Splitting next to an item that was added at an end of the tree leaves the other
     /// page full.
-    private enum Cut {
+    private enum SplitPoint {
         case afterFirst
         case middle
         case beforeLast
     }
 
     func insert(_ key: Bytes, _ value: Bytes, at path: TreePath) throws {
-        let cut: Cut = path.isAtEnd ? .beforeLast : path.isAtStart ? .afterFirst : .middle
+        let splitPoint: SplitPoint = path.isAtEnd ? .beforeLast : path.isAtStart ? .afterFirst : .middle
         var cell = Bytes()
         cell.reserveCapacity(min(key.count + value.count, store.capacity) + 8)
         try store.append(key, isKey: true, to: &cell)
@@ -20,7 +20,7 @@ extension Tree {
         try store.budget.spend(Work.edit)
         try store.budget.hold(2 * (cell.count + MemoryLayout<Int>.stride))
         path.leaf.insert(cell, at: path.index)
-        try settle(path, cut: cut, hasShrunk: false)
+        try rebalance(path, splitPoint: splitPoint, hasShrunk: false)
     }
 
     func replaceValue(at path: TreePath, with value: Bytes) throws {
@@ -29,7 +29,7 @@ extension Tree {
         var field = Bytes()
         try store.append(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
         path.leaf.replaceTail(at: path.index, with: field)
-        try settle(path, cut: .middle, hasShrunk: path.leaf.size < size)
+        try rebalance(path, splitPoint: .middle, hasShrunk: path.leaf.size < size)
     }
 
     func removeInPlace(_ range: Range<Int>) throws {
@@ -39,12 +39,12 @@ extension Tree {
     }
 
     /// Restores the counts and page sizes after a change to the path's leaf.
-    private func settle(_ path: TreePath, cut: Cut, hasShrunk: Bool) throws {
+    private func rebalance(_ path: TreePath, splitPoint: SplitPoint, hasShrunk: Bool) throws {
         var child = path.leaf
         for (parent, index) in path.branches.reversed() {
             parent.childChanged(at: index)
             if isOverfull(child) {
-                try split(child, at: index, of: parent, cut)
+                try split(child, at: index, of: parent, splitPoint)
             } else if hasShrunk {
                 try mergeIfUnderfull(index, of: parent)
             }
@@ -54,7 +54,7 @@ extension Tree {
         let lower = store.newNode(height: root.height + 1)
         root.swapContents(with: lower)
         root.insert(Self.emptyField + store.link(to: lower), at: 0, child: lower)
-        try split(lower, at: 0, of: root, cut)
+        try split(lower, at: 0, of: root, splitPoint)
     }
 
     // MARK: Splitting
@@ -65,17 +65,17 @@ extension Tree {
         node.size > store.capacity && node.cellCount > (node.isLeaf ? 1 : 3)
     }
 
-    private func split(_ left: TreeNode, at index: Int, of parent: TreeNode, _ cut: Cut) throws {
+    private func split(_ left: TreeNode, at index: Int, of parent: TreeNode, _ splitPoint: SplitPoint) throws {
         let right = store.newNode(height: left.height)
-        left.moveCells(from: position(of: cut, in: left), to: right)
+        left.moveCells(from: position(of: splitPoint, in: left), to: right)
         let separator =
             left.isLeaf ? try separator(between: left, right) : right.exchangeKey(at: 0, for: Self.emptyField)
         parent.childChanged(at: index)
         parent.insert(separator + store.link(to: right), at: index + 1, child: right)
     }
 
-    private func position(of cut: Cut, in node: TreeNode) -> Int {
-        switch cut {
+    private func position(of splitPoint: SplitPoint, in node: TreeNode) -> Int {
+        switch splitPoint {
         case .afterFirst: return 1
         case .beforeLast: return node.cellCount - 1
         case .middle:

@@ -2,7 +2,7 @@
 extension Tree {
     /// The maximum element count at which a scan returns the whole collection in one call, as Redis does for its
     /// compact encodings.
-    private static let smallCount = 128
+    private static let fullScanLimit = 128
     /// The number of examined bytes after which a scan call returns early.
     private static let scanBytes = 1 << 20
 
@@ -11,7 +11,7 @@ extension Tree {
     func scan(_ options: ScanOptions) throws -> (items: [TreeItem], next: Bytes?) {
         var rank = try options.position.map { try search($0).rank } ?? 0
         var (items, bytes) = ([TreeItem](), 0)
-        try forEach(in: rank..<rank + (count <= Self.smallCount ? count : options.count)) { item in
+        try forEach(in: rank..<rank + (count <= Self.fullScanLimit ? count : options.count)) { item in
             if try options.matches(item.key) { items.append(item) }
             rank += 1
             bytes += item.key.count + item.value.count

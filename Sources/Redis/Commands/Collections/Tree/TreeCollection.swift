@@ -31,7 +31,7 @@ final class TreeCollection {
     init(replacing key: Bytes, as type: ValueType, _ context: CommandContext) {
         entry = Entry(type: type, payload: [])
         database = context.database
-        store = TreeStore(owner: key, keyspace: context.keyspace)
+        store = TreeStore(redisKey: key, keyspace: context.keyspace)
     }
 
     /// Opens an entry that was already read.
@@ -44,7 +44,7 @@ final class TreeCollection {
         self.database = database
         var reader = ByteReader(entry.payload)
         do {
-            store = TreeStore(owner: key, keyspace: keyspace, entry: entry, lastPage: try reader.count())
+            store = TreeStore(redisKey: key, keyspace: keyspace, entry: entry, lastPage: try reader.count())
             metadata = try reader.sized()
             roots = try reader.list { try TreeNode(decoding: try $0.sized(), from: 0) }
         } catch {
@@ -79,7 +79,7 @@ final class TreeCollection {
             root.encode(to: &payload)
         }
         (entry.payload, entry.count, entry.tree, entry.pageCount) = (payload, count, store.id, store.pageCount)
-        try store.keyspace.put(store.owner, entry, in: database)
+        try store.keyspace.put(store.redisKey, entry, in: database)
         while let id = abandoned.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
     }
 
@@ -91,22 +91,22 @@ final class TreeCollection {
 
     /// Saves a collection that replaces the key's value. If the collection is empty, the only event is `del`.
     func saveResult(event: String) throws {
-        guard try count > 0 || store.keyspace.contains(store.owner, in: database) else { return }
+        guard try count > 0 || store.keyspace.contains(store.redisKey, in: database) else { return }
         try save()
         notify(count > 0 ? event : nil)
     }
 
     /// Emits the keyspace event of a saved change, followed by `del` if the change removed the key.
     func notify(_ event: String?) {
-        if let event { store.keyspace.notify(EventClasses(of: entry.type), event, store.owner, in: database) }
-        if count == 0, entry.type != .stream { store.keyspace.notify(.generic, "del", store.owner, in: database) }
+        if let event { store.keyspace.notify(EventClasses(of: entry.type), event, store.redisKey, in: database) }
+        if count == 0, entry.type != .stream { store.keyspace.notify(.generic, "del", store.redisKey, in: database) }
     }
 
     /// Empties every tree in O(1), and keeps the metadata and the expiry. New pages get a new tree ID, and the old
     /// pages are reclaimed in the background.
     func removeAll() {
         if store.pageCount > 0, store.id != entry.tree || entry.pageCount == 0 { abandoned.append(store.id) }
-        store = TreeStore(owner: store.owner, keyspace: store.keyspace)
+        store = TreeStore(redisKey: store.redisKey, keyspace: store.keyspace)
         roots = roots.map { _ in TreeNode(height: 0) }
     }
 

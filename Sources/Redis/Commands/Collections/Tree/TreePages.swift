@@ -13,7 +13,7 @@ enum TreePages {
         }
         copy.tree = context.keyspace.newID()
         let source = try TreeCollection(key, entry: entry, context)
-        let target = TreeStore(owner: key, keyspace: context.keyspace, entry: copy)
+        let target = TreeStore(redisKey: key, keyspace: context.keyspace, entry: copy)
         // The copy keeps the page numbers and stamps, so every record is copied unchanged.
         for root in source.roots {
             try forEachRecord(below: root, in: source.store) { page, record in

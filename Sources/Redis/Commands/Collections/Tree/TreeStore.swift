@@ -11,7 +11,7 @@ final class TreeStore {
     private static let lengthAllowance = 64
 
     /// The Redis key.
-    let owner: Bytes
+    let redisKey: Bytes
     let keyspace: Keyspace
     let budget: RequestBudget
     /// The size of a node's cells beyond which it is split.
@@ -25,8 +25,8 @@ final class TreeStore {
     private var copiedBytes = 0
     private lazy var prefix = keyspace.layout.pages(of: id)
 
-    init(owner: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
-        self.owner = owner
+    init(redisKey: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
+        self.redisKey = redisKey
         self.keyspace = keyspace
         self.lastPage = lastPage
         budget = keyspace.budget
@@ -36,7 +36,7 @@ final class TreeStore {
         capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
     }
 
-    var corrupt: CommandError { .corrupt(owner) }
+    var corrupt: CommandError { .corrupt(redisKey) }
 
     /// The page's key. The result equals `KeyLayout.page`, but the tree ID is not formatted again for every page.
     func key(of page: Int) -> Key {

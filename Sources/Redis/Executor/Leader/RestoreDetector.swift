@@ -2,7 +2,7 @@ import KVProtocols
 
 /// Detects that a restore has changed the root. A restore writes over HTTP, so no command would wake the blocked
 /// clients or notify the reclaimer of the new tasks. Times are in milliseconds.
-struct RestoreWatch {
+struct RestoreDetector {
     private static let interval: UInt64 = 1_000
 
     private var version: Version?

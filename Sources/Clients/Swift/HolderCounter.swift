@@ -2,7 +2,7 @@ internal import Synchronization
 
 /// Counts the calls of `withLock` and `withSession` that have not returned. An embedded node waits for these calls
 /// before it stops, because they need the node to release their keys.
-package final class Holders: Sendable {
+package final class HolderCounter: Sendable {
     private let running = Atomic(0)
 
     package init() {}

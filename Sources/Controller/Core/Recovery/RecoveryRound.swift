@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// One round of a recovery, in which all nodes of a cluster report their state.
-struct Inquiry {
+struct RecoveryRound {
     struct Response: Sendable {
         var heartbeat: Heartbeat
         var holdings: Holdings
@@ -22,7 +22,7 @@ struct Inquiry {
 
     /// Records the node's response if the heartbeat carries one. Returns the request for a node that has not responded
     /// yet, and otherwise `nil`.
-    mutating func question(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
+    mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
         if let holdings = heartbeat.holdings, holdings.fence >= fence {
             let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
@@ -36,12 +36,12 @@ struct Inquiry {
             return nil
         }
         guard responses[heartbeat.name] == nil else { return nil }
-        return Self.question(to: heartbeat, cluster: cluster, fence: fence)
+        return Self.stateRequest(to: heartbeat, cluster: cluster, fence: fence)
     }
 
     /// A heartbeat reply that requests the node's state. Nodes that understand the request ignore the rest of the
     /// reply.
-    static func question(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
+    static func stateRequest(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.nextHeartbeatMilliseconds)
         reply.fence = fence

@@ -4,7 +4,7 @@ internal import KVSystem
 internal import Synchronization
 
 /// Publishes the state of the links to other threads. The event loop updates that state.
-final class PeerDirectory: Sendable {
+final class SharedLinkState: Sendable {
     private let outboxes = Mutex<[NodeID: PeerOutbox]>([:])
     private let reported = Mutex<Set<NodeID>>([])
     private let missing = Mutex<[NodeID: PeerLinkFailure]>([:])

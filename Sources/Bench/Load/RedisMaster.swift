@@ -3,13 +3,13 @@ import NIOCore
 import NIOPosix
 
 /// One master of a Redis cluster, with its slots.
-struct RedisCluster: Equatable {
+struct RedisMaster: Equatable {
     var endpoint: LoadEndpoint
     var slots: [ClosedRange<UInt16>]
 
     /// Queries the endpoints in order, until one returns a valid slot map. Returns the masters that have slots, sorted
     /// by address.
-    static func discover(_ endpoints: [LoadEndpoint]) async throws(LoadError) -> [RedisCluster] {
+    static func discover(_ endpoints: [LoadEndpoint]) async throws(LoadError) -> [RedisMaster] {
         var problems: [String] = []
         for endpoint in endpoints {
             do throws(LoadError) {
@@ -21,8 +21,8 @@ struct RedisCluster: Equatable {
         throw LoadError(problems.joined(separator: "; "))
     }
 
-    private static func discover(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisCluster] {
-        let cluster = parse(try await ask(endpoint))
+    private static func discover(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisMaster] {
+        let cluster = parse(try await queryClusterNodes(endpoint))
         guard !cluster.isEmpty else {
             throw LoadError("\(endpoint) reports no slot assignments; check that it is part of a Redis cluster")
         }
@@ -33,7 +33,7 @@ struct RedisCluster: Equatable {
         return cluster
     }
 
-    private static func ask(_ endpoint: LoadEndpoint) async throws(LoadError) -> String {
+    private static func queryClusterNodes(_ endpoint: LoadEndpoint) async throws(LoadError) -> String {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let text = loop.makePromise(of: String.self)
         let bootstrap = ClientBootstrap(group: loop)
@@ -63,8 +63,8 @@ struct RedisCluster: Equatable {
 
     /// Parses the reply to `CLUSTER NODES`: one line per server, with its ID, address, flags, five more fields, and
     /// then its slots.
-    static func parse(_ text: String) -> [RedisCluster] {
-        var result: [RedisCluster] = []
+    static func parse(_ text: String) -> [RedisMaster] {
+        var result: [RedisMaster] = []
         for line in text.split(whereSeparator: \.isNewline) {
             let fields = line.split(separator: " ")
             guard fields.count > 8, fields[2].split(separator: ",").contains(where: { $0 == "master" }) else {
@@ -78,7 +78,7 @@ struct RedisCluster: Equatable {
                 else { return nil }
                 return first...last
             }
-            if !slots.isEmpty { result.append(RedisCluster(endpoint: endpoint, slots: slots)) }
+            if !slots.isEmpty { result.append(RedisMaster(endpoint: endpoint, slots: slots)) }
         }
         return result.sorted { ($0.endpoint.host, $0.endpoint.port) < ($1.endpoint.host, $1.endpoint.port) }
     }
@@ -91,7 +91,7 @@ private final class ClusterNodesHandler: ChannelInboundHandler {
 
     private static let longestResponse = 4 << 20
     private let response: EventLoopPromise<String>
-    private var arrived = ByteBuffer()
+    private var received = ByteBuffer()
 
     init(response: EventLoopPromise<String>) { self.response = response }
 
@@ -102,16 +102,16 @@ private final class ClusterNodesHandler: ChannelInboundHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var buffer = unwrapInboundIn(data)
-        arrived.writeBuffer(&buffer)
+        received.writeBuffer(&buffer)
         do throws(LoadProtocolError) {
-            guard arrived.readableBytes <= ClusterNodesHandler.longestResponse else {
+            guard received.readableBytes <= ClusterNodesHandler.longestResponse else {
                 throw LoadProtocolError("the response to CLUSTER NODES is too long")
             }
-            guard let (reply, length) = try RedisReply.read(arrived.readableBytesView) else { return }
+            guard let (reply, length) = try RedisReply.read(received.readableBytesView) else { return }
             guard case .bulk(let count) = reply else {
                 throw LoadProtocolError("CLUSTER NODES returned \(reply)")
             }
-            response.succeed(arrived.getString(at: arrived.readerIndex + length - count - 2, length: count) ?? "")
+            response.succeed(received.getString(at: received.readerIndex + length - count - 2, length: count) ?? "")
         } catch {
             response.fail(LoadError(error.description))
         }

@@ -2,12 +2,12 @@ internal import KVSystem
 internal import Synchronization
 
 /// The routing state that all tasks of a client share.
-final class Directory: Sendable {
+final class RoutingState: Sendable {
     let waiters = ProbeWaiters()
     private let state: Mutex<ServerSelector>
 
-    init(_ given: [ServerAddress], discoversNodes: Bool = true) {
-        state = Mutex(ServerSelector(Topology(given, discoversNodes: discoversNodes)))
+    init(_ seeds: [ServerAddress], discoversNodes: Bool = true) {
+        state = Mutex(ServerSelector(Topology(seeds, discoversNodes: discoversNodes)))
     }
 
     func read<Result: Sendable>(_ body: (ServerSelector) -> Result) -> Result { state.locked { body($0) } }

@@ -3,32 +3,32 @@ import Synchronization
 
 /// Times the wait between two heartbeats. The wait ends early on an event that the controller is waiting for, such as a
 /// step in a partition move.
-final class HeartbeatPause: Sendable {
+final class HeartbeatTimer: Sendable {
     private struct State {
         var sleeper: Task<Void, Never>?
-        var isHurried = false
+        var isWakeRequested = false
     }
 
     /// The minimum time between two heartbeats, in milliseconds.
-    static let shortest: Int64 = 20
+    static let minimumMilliseconds: Int64 = 20
 
     private let state = Mutex(State())
 
     /// Cuts the current wait short, or the next wait if none is in progress. Thread-safe; repeated calls are cheap.
-    func hurry() {
+    func wakeEarly() {
         state.locked { state in
-            state.isHurried = true
+            state.isWakeRequested = true
             state.sleeper?.cancel()
         }
     }
 
-    /// Returns after this many milliseconds, or soon after `hurry`.
+    /// Returns after this many milliseconds, or soon after `wakeEarly`.
     /// - Throws: `CancellationError` when the surrounding task is cancelled.
     func rest(milliseconds: Int64) async throws {
-        try await Task.sleep(for: .milliseconds(min(milliseconds, Self.shortest)))
-        let left = milliseconds - Self.shortest
+        try await Task.sleep(for: .milliseconds(min(milliseconds, Self.minimumMilliseconds)))
+        let left = milliseconds - Self.minimumMilliseconds
         let sleeper = state.locked { state -> Task<Void, Never>? in
-            guard left > 0, !state.isHurried else { return nil }
+            guard left > 0, !state.isWakeRequested else { return nil }
             // The error only signals cancellation, which needs no handling here.
             let sleeper = Task { _ = try? await Task.sleep(for: .milliseconds(left)) }
             state.sleeper = sleeper

@@ -3,8 +3,8 @@
 /// input that arrives until then was sent without knowledge of those replies.
 ///
 /// It counts ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent client.
-struct PipelineEnd {
-    enum Verdict {
+struct PipelineEndDetector {
+    enum Status {
         case pending
         case reached
         /// The client keeps sending, and no end can be detected.
@@ -23,8 +23,8 @@ struct PipelineEnd {
     private static let maximumTicks = 300
 
     private var ticks = 0
-    private var silent = 0
-    private var sparse = 0
+    private var silentCount = 0
+    private var sparseCount = 0
     private var receivedBytes = 0
 
     func holds(replyBytes: Int) -> Bool { ticks < Self.holdingTicks && replyBytes < Self.holdingBytes }
@@ -32,12 +32,12 @@ struct PipelineEnd {
     mutating func noteInput(bytes: Int) { receivedBytes += bytes }
 
     /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a whole command.
-    mutating func tick(isBetweenCommands: Bool) -> Verdict {
+    mutating func tick(isBetweenCommands: Bool) -> Status {
         ticks += 1
-        silent = isBetweenCommands && receivedBytes == 0 ? silent + 1 : 0
-        sparse = isBetweenCommands && receivedBytes < Self.sparseBytes ? sparse + 1 : 0
+        silentCount = isBetweenCommands && receivedBytes == 0 ? silentCount + 1 : 0
+        sparseCount = isBetweenCommands && receivedBytes < Self.sparseBytes ? sparseCount + 1 : 0
         receivedBytes = 0
-        if silent >= Self.silentTicks || sparse >= Self.sparseTicks { return .reached }
+        if silentCount >= Self.silentTicks || sparseCount >= Self.sparseTicks { return .reached }
         return ticks < Self.maximumTicks ? .pending : .overdue
     }
 }

@@ -4,20 +4,20 @@ import Testing
 
 @testable import KVNode
 
-@Suite struct CorruptionAftermathTests {
+@Suite struct QuarantineFollowUpTests {
     private let all = [PartitionID(1), PartitionID(2)]
 
     @Test func `a second quarantine within an hour has all replicas checked, once`() {
-        var aftermath = CorruptionAftermath()
+        var followUp = QuarantineFollowUp()
         let checks = [0, 3_600_000, 3_600_001, 3_600_002, 3_600_003].map { (now: UInt64) in
-            aftermath.noteQuarantine(now: now)
-            return aftermath.takeChecks(of: all)
+            followUp.noteQuarantine(now: now)
+            return followUp.takeChecks(of: all)
         }
         #expect(checks == [[], [], all, [], []])
-        aftermath.update(isChecking: { $0 == all[0] }, isMoving: { _ in false })
-        #expect(aftermath.checking == [all[0]])
-        aftermath.update(isChecking: { _ in false }, isMoving: { _ in false })
-        #expect(aftermath.isIdle)
+        followUp.update(isChecking: { $0 == all[0] }, isMoving: { _ in false })
+        #expect(followUp.checking == [all[0]])
+        followUp.update(isChecking: { _ in false }, isMoving: { _ in false })
+        #expect(followUp.isIdle)
     }
 
     @Test func `a node reports its rebuild until the move has ended`() throws {

@@ -6,7 +6,7 @@ import KVRedisExecutor
 /// Some clients query only once and then rely on `+switch-master`. All listeners must therefore agree on the master, or
 /// no other listener would see the master's failure as a change. Clients drop their connections on each announcement,
 /// so a failed poll alone does not cause an announcement.
-struct NamedMaster {
+struct AdvertisedMaster {
     struct Switch: Equatable {
         let old: String
         let new: String
@@ -16,21 +16,21 @@ struct NamedMaster {
     private static let settlingMilliseconds: UInt64 = 1_000
 
     private let own: String
-    private var agreed: String?
-    /// Whether the last poll has confirmed `agreed`.
+    private var agreedAddress: String?
+    /// Whether the last poll has confirmed `agreedAddress`.
     private var isConfirmed: Bool = false
     /// Whether this listener advertised its own address while the master was unknown.
-    private var hasNamedItself: Bool = false
+    private var hasAdvertisedItself: Bool = false
     /// The time since which the leader has reported no listener on its own node.
-    private var leaderlessSince: UInt64?
+    private var noLeaderListenerSince: UInt64?
 
     init(own: String) { self.own = own }
 
     /// The master's address for a client. Any listener can serve, so during an election this listener returns its own
     /// address rather than a possibly dead one.
     mutating func name() -> String {
-        if isConfirmed, let agreed { return agreed }
-        hasNamedItself = true
+        if isConfirmed, let agreedAddress { return agreedAddress }
+        hasAdvertisedItself = true
         return own
     }
 
@@ -38,11 +38,11 @@ struct NamedMaster {
     /// - Parameter listeners: the result of the poll; empty if it failed.
     mutating func update(_ listeners: [ListenerAddress], now: UInt64) -> Switch? {
         guard let new = choose(from: listeners, now: now) else {
-            isConfirmed = listeners.contains { $0.address == agreed }
+            isConfirmed = listeners.contains { $0.address == agreedAddress }
             return nil
         }
-        let named: [String?] = [agreed, hasNamedItself ? own : nil]
-        (agreed, isConfirmed, hasNamedItself) = (new, true, false)
+        let named: [String?] = [agreedAddress, hasAdvertisedItself ? own : nil]
+        (agreedAddress, isConfirmed, hasAdvertisedItself) = (new, true, false)
         return named.compactMap { $0 }.first { $0 != new }.map { Switch(old: $0, new: new) }
     }
 
@@ -50,8 +50,10 @@ struct NamedMaster {
     /// all listeners choose the lowest address.
     private mutating func choose(from listeners: [ListenerAddress], now: UInt64) -> String? {
         let atLeader: String? = listeners.filter(\.isAtLeader).map(\.address).min()
-        leaderlessSince = listeners.isEmpty || atLeader != nil ? nil : leaderlessSince ?? now
-        guard let leaderlessSince, now >= leaderlessSince + Self.settlingMilliseconds else { return atLeader }
+        noLeaderListenerSince = listeners.isEmpty || atLeader != nil ? nil : noLeaderListenerSince ?? now
+        guard let noLeaderListenerSince, now >= noLeaderListenerSince + Self.settlingMilliseconds else {
+            return atLeader
+        }
         return listeners.map(\.address).min()
     }
 }

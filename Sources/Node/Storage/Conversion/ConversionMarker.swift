@@ -3,7 +3,7 @@ import KVProtocols
 /// The content of the marker file `.kv/converting`: the source, the target and the state of a conversion. The file
 /// stays in the new directory until the converted data is complete and in use, so that no other conversion is resumed
 /// there.
-struct ConversionNote: Equatable {
+struct ConversionMarker: Equatable {
     /// The identity of the data, which survives the conversion.
     var identity: UInt64
     /// The journal position that the data includes. If a node has since run on the old data, that data has a higher
@@ -24,12 +24,12 @@ struct ConversionNote: Equatable {
     }
 
     init?(_ text: String) {
-        let words = text.split(separator: " ", omittingEmptySubsequences: false)
-        guard words.count == 5, let identity = UInt64(words[0]), let position = UInt64(words[1]),
-            let partitions = Int(words[4])
+        let fields = text.split(separator: " ", omittingEmptySubsequences: false)
+        guard fields.count == 5, let identity = UInt64(fields[0]), let position = UInt64(fields[1]),
+            let partitions = Int(fields[4])
         else { return nil }
         self.init(
-            identity: identity, position: position, sourceType: String(words[2]), targetType: String(words[3]),
+            identity: identity, position: position, sourceType: String(fields[2]), targetType: String(fields[3]),
             partitions: partitions)
     }
 }

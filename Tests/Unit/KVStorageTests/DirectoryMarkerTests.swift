@@ -5,14 +5,14 @@ import Testing
 @testable import KVStorage
 
 /// The file `.kv/backend`, as release 0.3.0 writes it.
-@Suite struct DirectoryMarkTests {
+@Suite struct DirectoryMarkerTests {
     @Test(arguments: [(9, false, "9"), (9, true, "9 staged"), (8, true, "8 staged"), (5, true, "1 staged")])
     func `the first line has the level and the place of the data`(level: Int, isStaged: Bool, format: String) throws {
-        var mark = DirectoryMark(type: "lmdb", identity: 0xABC, level: level)
+        var mark = DirectoryMarker(type: "lmdb", identity: 0xABC, level: level)
         mark.isStaged = isStaged
         let text = "kv-data-folder \(format)\nbackend lmdb\nid 0000000000000abc\n"
         #expect(mark.text == text)
-        #expect(try DirectoryMark(text, path: "backend") == mark)
+        #expect(try DirectoryMarker(text, path: "backend") == mark)
     }
 
     @Test func `staged data is in a fixed directory`() throws {

@@ -4,7 +4,7 @@ import KVRedisCommands
 
 /// A source that aborts work on the worker thread once the work is cancelled or times out, even if it does no further
 /// reads.
-final class WatchedSource: RecordSource {
+final class CancellableSource: RecordSource {
     /// How many milliseconds a read-only token's request may delay writes, which time out after 1.5 s by default.
     static let readOnlyLimit: UInt64 = 1_000
 

@@ -3,21 +3,21 @@ import Testing
 @testable import KVNode
 
 /// An hour-long pause must end immediately, or the time limit fails the test.
-@Suite(.timeLimit(.minutes(1))) struct HeartbeatPauseTests {
+@Suite(.timeLimit(.minutes(1))) struct HeartbeatTimerTests {
     private static let hour: Int64 = 3_600_000
 
     @Test func aRestEndsEarlyWhenSomethingHappened() async throws {
-        let rest = HeartbeatPause()
+        let rest = HeartbeatTimer()
         async let rested: Void = rest.rest(milliseconds: Self.hour)
-        rest.hurry()
+        rest.wakeEarly()
         try await rested
-        rest.hurry()
+        rest.wakeEarly()
         try await rest.rest(milliseconds: Self.hour)
     }
 
     @Test func oneCallEndsOneRest() async throws {
-        let rest = HeartbeatPause()
-        rest.hurry()
+        let rest = HeartbeatTimer()
+        rest.wakeEarly()
         try await rest.rest(milliseconds: Self.hour)
         let next = Task { try await rest.rest(milliseconds: Self.hour) }
         next.cancel()
@@ -25,9 +25,9 @@ import Testing
     }
 
     @Test func aCancelledTaskDoesNotRest() async {
-        let rest = HeartbeatPause()
+        let rest = HeartbeatTimer()
         let task = Task {
-            try await rest.rest(milliseconds: HeartbeatPause.shortest / 2)
+            try await rest.rest(milliseconds: HeartbeatTimer.minimumMilliseconds / 2)
             try await rest.rest(milliseconds: Self.hour)
         }
         task.cancel()

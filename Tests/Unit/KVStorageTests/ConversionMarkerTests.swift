@@ -4,11 +4,11 @@ import Testing
 
 @testable import KVStorage
 
-@Suite struct ConversionNoteTests {
+@Suite struct ConversionMarkerTests {
     @Test func `a note is read as it was written`() {
-        let note = ConversionNote(
+        let note = ConversionMarker(
             identity: .max, position: 12, sourceType: "plugin:tiny", targetType: "lmdb", partitions: 64)
-        #expect(ConversionNote(note.text) == note)
+        #expect(ConversionMarker(note.text) == note)
     }
 
     @Test(arguments: [
@@ -18,7 +18,7 @@ import Testing
         "18446744073709551616 1 old new 4",
     ])
     func `a note that was never written like that is none`(text: String) {
-        #expect(ConversionNote(text) == nil)
+        #expect(ConversionMarker(text) == nil)
     }
 
     @Test func `a corrupt note of a directory that was given up for another stops the call that would finish it`()
@@ -35,7 +35,7 @@ import Testing
     @Test(arguments: ["../x", ".kv-old-x/../..", "", "elsewhere", ".kv"])
     func `a corrupt note of what is set aside moves nothing`(text: String) throws {
         let world = try ConversionWorld()
-        try world.write(text, DataDirectory.asideName, in: world.old.path)
+        try world.write(text, DataDirectory.setAsideMarkerName, in: world.old.path)
         let before = world.listing(world.old.path)
         #expect(code { try DataDirectory.setAside(world.old.path) } == .damaged)
         #expect(code { try DataDirectory(path: world.old.path, backendType: "other").release() } == .damaged)

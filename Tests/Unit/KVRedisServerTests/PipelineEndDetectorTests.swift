@@ -2,10 +2,10 @@ import Testing
 
 @testable import KVRedisServer
 
-@Suite struct PipelineEndTests {
+@Suite struct PipelineEndDetectorTests {
     /// The verdict and its tick, for a client that sends these bytes in each tick, in turn.
-    private func outcome(_ input: [(bytes: Int, isWhole: Bool)]) -> (PipelineEnd.Verdict, Int) {
-        var end = PipelineEnd()
+    private func outcome(_ input: [(bytes: Int, isWhole: Bool)]) -> (PipelineEndDetector.Status, Int) {
+        var end = PipelineEndDetector()
         for tick in 1...1_000 {
             let (bytes, isWhole) = input[tick % input.count]
             end.noteInput(bytes: bytes)
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test func repliesAreHeldForALimitedTimeAndSize() {
-        var end = PipelineEnd()
+        var end = PipelineEndDetector()
         #expect(end.holds(replyBytes: 100) && !end.holds(replyBytes: 4 << 20))
         for _ in 0..<50 { _ = end.tick(isBetweenCommands: false) }
         #expect(!end.holds(replyBytes: 100))

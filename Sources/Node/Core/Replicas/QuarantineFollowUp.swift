@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// Tracks the work that follows quarantines, during which a node must not be reported as healthy.
-struct CorruptionAftermath {
+struct QuarantineFollowUp {
     /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
     private static let window: UInt64 = 3_600_000
 
