@@ -179,3 +179,12 @@ class RedisTests(ReplaceCase):
         self.assertRegex(output, r'cannot restore "big[ -~]+\[2J": .*65536')
         self.assertIn("small", records(self.target))
         self.assert_restored()
+
+    def test_a_rejected_reply_is_not_counted_as_present(self):
+        checked(self.redis, [["SET", "other", bytes(70_000)], ["GETDEL", "other"]])
+        self.kv("kv snapshot save b.kvsnap")
+        self.start(extra=lambda name: {"limits": {"max_value_bytes": 65_536}} if name == "worker1" else {})
+        output = self.kv(f"{RESTORE} b.kvsnap", 1)
+        self.assertRegex(output, r'cannot restore "\{redis\}.*65536')
+        self.assertIn("1 rejected", output)
+        self.assert_restored()

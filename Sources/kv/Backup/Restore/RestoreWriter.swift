@@ -60,8 +60,17 @@ final class RestoreWriter {
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
             isExpiryExact: writer.isExpiryExact)
         for outcome in try await RestoreTarget.map(entries, { try await keeping.write([$0]) }) {
-            if outcome.written > 0 { counts.written += 1 } else { counts.present += 1 }
+            counts.written += outcome.written
+            counts.present += outcome.present + outcome.different.count
+            counts.deletedOrExpired += outcome.expired
+            if let failure = outcome.failures.first { reportRejection(failure) }
         }
+    }
+
+    private func reportRejection(_ failure: String) {
+        bar.end()
+        Output.note("cannot restore \(failure)")
+        counts.rejected += 1
     }
 
     private func count(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
@@ -74,9 +83,7 @@ final class RestoreWriter {
         if outcome.expired > 0 { survey.index.remove(entry.key) }
         guard !outcome.different.isEmpty || !outcome.failures.isEmpty else { return }
         if let failure = outcome.failures.first {
-            bar.end()
-            Output.note("cannot restore \(failure)")
-            counts.rejected += 1
+            reportRejection(failure)
         } else {
             counts.different.add(entry.key)
         }
