@@ -25,7 +25,7 @@ package enum Baselines {
         #if SQLite
         case "sqlite":
             pair(
-                type, "BEGIN IMMEDIATE, a prepared INSERT OR REPLACE per record, COMMIT; WAL, synchronous=FULL",
+                type, "BEGIN IMMEDIATE, a prepared upsert per record, COMMIT; WAL, synchronous=FULL",
                 "a prepared SELECT, with one connection per thread"
             ) {
                 directory, verifiesReads throws(StorageError) in try RawSQLite(directory, verifiesReads: verifiesReads)
