@@ -15,8 +15,8 @@ public enum Operation: Hashable, Sendable {
     /// with `.electing` until every key is known.
     case barrier
 
-    /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as 10
-    /// Mbit/s.
+    /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as
+    /// 10 Mbit/s.
     package static let slowestBytesPerMillisecond = 500
 
     /// A special `expiresAt` for a put, which keeps the expiry of the replaced value, if any. Requires cluster level

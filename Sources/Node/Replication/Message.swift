@@ -154,7 +154,7 @@ public struct WalkPage: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// The last key that the page covers.
+    /// The inclusive upper bound of the page, which covers every key up to it. It need not be among `entries`.
     public var next: Key?
 
     public init(entries: [Entry], next: Key?) {

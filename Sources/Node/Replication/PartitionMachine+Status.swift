@@ -108,7 +108,7 @@ extension PartitionMachine {
 public struct WalkPosition: Hashable, Sendable {
     /// The buckets in which members differ. Only keys in these buckets are compared.
     public var buckets: UInt64
-    /// The last key that the walk has compared; `nil` at its beginning.
+    /// The walk's position: it has passed every key up to and including this one; `nil` at its beginning.
     public var after: Key?
     /// Whether all keys have been compared. Repairs of the differences may still be in flight.
     public var isFinished: Bool

@@ -41,8 +41,8 @@ extension NodeStorage {
         }
     }
 
-    /// Advances the time, which comes from a monotonic clock, and starts a flush if one is due. Called about every 10
-    /// ms.
+    /// Advances the time, which comes from a monotonic clock, and starts a flush if one is due. Called about every
+    /// 10 ms.
     public func tick(nowMilliseconds now: UInt64) {
         schedule.tick(nowMilliseconds: now, appended: appended)
         unflushedBytesBeforeFull =

@@ -23,7 +23,7 @@ public final class NodeStorage {
         /// The key of the digests' hash function. It is derived from the cluster's name, and is the same on every node.
         /// If the seed has changed since the last start, the digests are recomputed.
         public var seed: UInt64
-        /// The size of a journal segment. At least two segments exist at any time.
+        /// The size of a journal segment. The journal keeps at least two such files, counting spares, if they fit.
         public var segmentBytes: Int
         /// The limit for the overlay's estimated memory. Above it, `isOverLimit` is true.
         public var overlayLimitBytes: Int
@@ -45,8 +45,8 @@ public final class NodeStorage {
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
-        /// The disk reserve: `isDiskLow` is true when the data directory's disk has fewer free bytes than this. 0
-        /// disables the check. See `Reserves.disk`.
+        /// The disk reserve: `isDiskLow` is true when the data directory's disk has fewer free bytes than this.
+        /// 0 disables the check. See `Reserves.disk`.
         public var reserveBytes: Int
         package var reserves = Reserves.largest
 

@@ -4,10 +4,10 @@ import KVProtocols
 /// backend lacks, in order.
 ///
 /// Replaying a suffix of the journal that covers everything after the checkpoint produces the correct content from any
-/// state that a crash during a flush leaves, however often the replay is repeated. Each entry is idempotent, and the
-/// suffix contains the last entry of each key that the interrupted flush may have changed. Digests are updated from the
-/// versions found during the replay. If the stored digests may not match the stored content, they are recomputed and
-/// checked against the manifest.
+/// state that a crash during a flush leaves, however often the replay is repeated. Each entry specifies an end result
+/// that does not depend on the previous state, and the suffix contains the last entry of each key that the interrupted
+/// flush may have changed. Digests are updated from the versions found during the replay. If the stored digests may not
+/// match the stored content, they are recomputed and checked against the manifest.
 struct StorageOpening {
     let view: StorageView
     private let directory: UInt64

@@ -32,7 +32,7 @@ struct BackupScan: Sendable {
     let prefix: [UInt8]
     let name: Version
     private let cut: BackupCut
-    /// The last key that has been scanned.
+    /// The scan's position: all keys up to and including this one have been scanned.
     private var position: Key?
     private var isScanned = false
     private var queue = BackupQueue()

@@ -70,9 +70,9 @@ struct Repair: Sendable {
             bytes += record.value?.count ?? 0
         }
 
-        /// Whether the page is ready to send. A page holds at most half of the window, so that the member stores one
-        /// page while the next is in flight. It also has fixed limits, so that other partitions on the same node do not
-        /// wait too long.
+        /// Whether the page is ready to send. A page is full once it reaches half of the window, so that the member
+        /// stores one page while the next is in flight. It also has fixed limits, so that other partitions on the same
+        /// node do not wait too long.
         func isFull(_ window: Window) -> Bool {
             entries.count >= max(1, min(Page.maximumEntries, window.copies / 2))
                 || bytes >= min(Page.maximumBytes, window.bytes / 2)

@@ -30,7 +30,7 @@ struct Transactions: Sendable {
     }
 
     /// The key limit of a transaction record. Once this limit or `maximumBytes` is reached, further transactions wait.
-    /// It is below `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single
+    /// The key limit is below `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single
     /// transaction is always admitted.
     static let maximumKeys = 5_000
     /// The size limit of a transaction record. Each transaction record repeats the unfinished transactions, and a full

@@ -3,8 +3,8 @@ import KVProtocols
 /// Records information that watchers need later: which of this leader's writes came from a client, and which versions
 /// the other members had before its election.
 extension Leadership {
-    /// Returns the origin of a write, and records the write if the key is not known yet. Must be called before the
-    /// leader writes the key.
+    /// Returns the origin of a write, and records a client's write if the leader does not know the key and is not in
+    /// sync yet. Must be called before the leader writes the key.
     func origin(
         of key: Key, isClientWrite: Bool, recent: inout RecentChanges, store: some ReplicaStore
     ) -> RecentRecords.Origin {

@@ -37,7 +37,7 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// Keeps a change that the log is dropping, if it has a watched prefix.
+    /// Receives the log's oldest change when the log drops it, and keeps the change if it has a watched prefix.
     mutating func keep(_ change: ChosenChange) {
         guard change.record.version > newest else { return }
         newest = change.record.version

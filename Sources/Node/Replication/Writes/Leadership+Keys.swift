@@ -3,7 +3,7 @@ import KVProtocols
 /// A query for the members' records of one key (rule 3).
 struct KeyQuery: Sendable {
     /// The number of this query. A response to an earlier query for the key may predate this leader's own write. Such a
-    /// response must not count, because this query was sent after that write became unreadable.
+    /// response must not count for this query, which was sent because that write can no longer be read.
     let round: UInt64
     /// Whether the leader has queued its own response, which waits for its disk. That response cannot be lost, so it is
     /// sent only once.

@@ -8,7 +8,7 @@ struct Waiting: Sendable {
     /// The round that must confirm the leadership for this operation; a later round also counts. The round is sent
     /// after the operation arrived.
     var round: UInt64?
-    /// For a barrier, the last proposal that it waits for.
+    /// For a barrier, a sequence number: the barrier waits for all proposals up to and including this one.
     var upTo: UInt64 = 0
     /// The first round in which versions of the operation's keys were claimed; 0 if none were claimed yet.
     var claimedIn: UInt64 = 0

@@ -45,7 +45,8 @@ struct FlushJob: Sendable {
         func times(_ factor: Int) -> Limits { Limits(operations: operations * factor, bytes: bytes * factor) }
     }
 
-    /// Applies the whole job. The call may be repeated after any error, because every operation is idempotent.
+    /// Applies the whole job. The call may be repeated after any error, because every operation specifies an end result
+    /// that does not depend on the previous state.
     ///
     /// `pause` is called between batches with the number of operations in the previous batch, and returns the limits of
     /// the next batch. `freeBallast` is called when the disk is full, with the error and whether the batch contains

@@ -41,7 +41,7 @@ struct JournalReserve {
 
     var needsFile: Bool { !isPresent || length < wantedLength }
 
-    /// Raises `wantedLength` if a frame is too large for the reserve. A restore, or a node with a different
+    /// Raises `wantedLength` if a frame would take more than half of the reserve. A restore, or a node with a different
     /// configuration file, can bring larger writes than this node expects.
     mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = maximumLength } }
 
