@@ -122,7 +122,7 @@ package struct NodeAssembly: Service {
         try await body(OpenData(directory: directory, backend: backend, changer: changer))
     }
 
-    /// Closes the backend. A node that has run has already closed it and reported any failure.
+    /// Closes the backend. If the node started, it has already closed the backend and reported any failure.
     private func close(_ changer: BackendChanger) {
         changer.stop()
         do { try changer.backend.close() } catch {

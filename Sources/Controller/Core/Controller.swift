@@ -111,8 +111,8 @@ public actor Controller {
     /// reload.
     public func note(tokenError error: String?) { core.note(tokenError: error) }
 
-    /// Records whether the disk that holds the controller's data directory is full. While it is, the state is stored in
-    /// reserved space, and the problem is reported to operators.
+    /// Records whether the disk that holds the controller's data directory is full. While the disk is full, the state
+    /// is stored in reserved space, and the problem is reported to operators.
     public func note(diskIsFull isFull: Bool) { core.note(diskIsFull: isFull) }
 
     /// Records health notes about the controller's own machine. See `Heartbeat.notes`.
@@ -181,9 +181,9 @@ public actor Controller {
         try ControllerStore.metadataNames(in: backend)
     }
 
-    /// Collects the state of all nodes. Unless the request is a dry run, it then rebuilds the cluster from that state,
-    /// with a map that is newer than any node's. This takes a few heartbeats, and a few more seconds if nodes do not
-    /// respond. An interrupted recovery has changed only the nodes' fences, and can be repeated.
+    /// Collects the state of all nodes. Unless the request is a dry run, this method then reconstructs the cluster map
+    /// from that state, with a map that is newer than any node's. This takes a few heartbeats, and a few more seconds
+    /// if nodes do not respond. An interrupted recovery has changed only the nodes' fences, and can be repeated.
     /// - Throws: `ControllerError`: `.conflict` if no recovery is needed, a node runs an old release, or data may be
     ///   lost and the operator has not accepted the loss; `.unknownNode`; `.unavailable`.
     package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {

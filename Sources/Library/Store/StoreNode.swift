@@ -58,7 +58,8 @@ public final class StoreNode: Service {
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
 
-    /// Creates a node from values, which are validated like a configuration file. It opens nothing yet.
+    /// Creates a node from arguments instead of a configuration file, which are validated like a configuration file. It
+    /// opens nothing yet.
     /// - Parameters:
     ///   - name: this node's name in `members`.
     ///   - backend: where this node stores its data. Each node may use a different type.
@@ -110,7 +111,7 @@ public final class StoreNode: Service {
             hasNoPredecessor: hasNoPredecessor, logger: logger)
     }
 
-    /// Creates one node of a configuration file. It reads the file, and opens nothing else yet.
+    /// Creates a node that a configuration file defines. It reads the file, and opens nothing else yet.
     /// - Parameters:
     ///   - name: this node's name in the file.
     ///   - path: the file, as for `kv node --config`. Its `log` settings have no effect.
@@ -188,7 +189,7 @@ public final class StoreNode: Service {
 
     /// Waits until ``Health/isReadyForRollout`` is true. The node may start later than this call.
     /// - Parameter limit: the longest wait. With an empty directory, a node is ready only after its rebuild.
-    /// - Throws: ``Failure`` with the obstacle after `limit`, or `CancellationError`.
+    /// - Throws: ``Failure`` with the reason, if the node is not ready within `limit`, or `CancellationError`.
     public func waitUntilReady(within limit: Duration = .seconds(600)) async throws {
         let start: ContinuousClock.Instant = .now
         while let obstacle = await health().rolloutObstacle {

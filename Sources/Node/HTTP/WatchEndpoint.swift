@@ -27,7 +27,7 @@ struct WatchEndpoint {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["prefix", "key", "values", "heartbeat"])
         let heartbeat: Duration = .seconds(try query.integer("heartbeat", in: ServiceLimits.heartbeats) ?? 1)
-        // Older servers ignore a parameter of the media type, whereas they would reject an unknown query parameter.
+        // Older servers ignore unknown `Accept` parameters, whereas they would reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)

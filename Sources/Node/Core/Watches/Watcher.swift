@@ -28,8 +28,8 @@ final class Watcher {
 
     /// How long a reset waits for the remaining partitions, so that the client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
-    /// How long a watcher may stay ahead before it detaches. A feed reaches any real position sooner, but leaders
-    /// before 0.5.0 echo a position that they have not checked yet.
+    /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time, but
+    /// leaders before 0.5.0 echo a position that they have not checked yet.
     private static let aheadMilliseconds: UInt64 = 5_000
 
     let id: Int

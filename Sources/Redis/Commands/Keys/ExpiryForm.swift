@@ -28,7 +28,8 @@ enum ExpiryForm {
         return UInt64(max(sum.partialValue, 1))
     }
 
-    /// Parses and converts the time of a string command. These commands reject a time that is not positive.
+    /// Parses and converts the expiry argument of SET, SETEX or GETEX. These commands reject a time that is not
+    /// positive.
     func deadline(positive argument: Bytes, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
         let time = try argument.integer()
         guard time > 0 else { throw Self.invalidTime(in: arguments) }
