@@ -58,8 +58,7 @@ public final class StoreNode: Service {
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
 
-    /// Creates a node from arguments instead of a configuration file, which are validated like a configuration file. It
-    /// opens nothing yet.
+    /// Creates a node without a configuration file. The arguments are validated like that file. It opens nothing yet.
     /// - Parameters:
     ///   - name: this node's name in `members`.
     ///   - backend: where this node stores its data. Each node may use a different type.
