@@ -3,6 +3,7 @@ import KVNode
 import KVNodeHTTP
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import Logging
 import NIOPosix
 import Synchronization
@@ -185,6 +186,10 @@ import Testing
     @Test func `metrics are Prometheus text with closed labels`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             _ = try await http("GET", "/kv/secret-key")
+            // The server counts a request after it has sent the response.
+            try await eventually("the request is counted") {
+                try await http("GET", "/metrics").body.contains("_seconds_count{route=\"kv\"} 1\n")
+            }
             let metrics = try await http("GET", "/metrics")
             #expect(metrics.headers["content-type"]?.hasPrefix("text/plain; version=0.0.4") == true)
             #expect(metrics.body.contains("\nkv_map_epoch 7\n"))

@@ -16,6 +16,8 @@ final class RecordingNode: NodeService {
         var incomplete: [PartitionID] = []
         /// While these keys exist, their partition cannot be listed, as on full disks.
         var uncommitted: Set<Key> = []
+        /// Stays on after the last uncommitted key is gone, because deletes arrive in any order.
+        var appliesDeletes = false
         var conditions: [NodeCondition] = []
         var operations: [Operation] = []
         var accesses = 0
@@ -54,7 +56,8 @@ final class RecordingNode: NodeService {
         let outcome = state.withLock {
             $0.accesses += 1
             $0.operations.append(operation)
-            if !$0.uncommitted.isEmpty, case .delete(let key, _) = operation {
+            $0.appliesDeletes = $0.appliesDeletes || !$0.uncommitted.isEmpty
+            if $0.appliesDeletes, case .delete(let key, _) = operation {
                 $0.records[key] = nil
                 $0.uncommitted.remove(key)
             }
