@@ -85,7 +85,7 @@ import Testing
         ])
         for error in results.compactMap(\.error) { print("not done: \(error)") }
         for try await entry in store.entries("jobs/") { print(entry.key, entry.value.count) }
-        for try await directory in store.keys(delimiter: "/") { print(directory) }
+        for try await prefix in store.keys(delimiter: "/") { print(prefix) }
     }
 
     private static func transaction(_ store: StoreClient) async throws {
