@@ -1,7 +1,8 @@
 internal import KVByteStore
 internal import KVProtocols
 
-/// Presents a `StorageBackend` as plain bytes. `ExportedBackend` describes the layout.
+/// Adapts a `StorageBackend` to `RawStore`, the byte-level interface behind a plugin's C functions. With `P` partitions
+/// on the node, the backend has `2 P + 1`: `P` for records, `P` for partition metadata, and one for node metadata.
 final class ExportedStore: RawStore {
     /// The maximum number of partitions. With more, `2 P + 1` would overflow the backend's partition IDs. No cluster
     /// has that many.
@@ -36,7 +37,7 @@ final class ExportedStore: RawStore {
         while true {
             let page = try backend.scan(request)
             for entry in page.entries {
-                // An unreadable record is passed without a value, as the interface demands.
+                // The plugin interface requires an unreadable record to be passed with an empty value.
                 let continues = entry.key.bytes.withUnsafeBytes { key in
                     (entry.record?.value ?? []).withUnsafeBytes { visit(key, $0) }
                 }

@@ -3,11 +3,12 @@ internal import KVByteStore
 internal import KVProtocols
 internal import Synchronization
 
-/// The plugin's function table. The host keeps it for the lifetime of the process, so none of it is ever freed.
+/// Builds the plugin's table of C functions. The host (the `kv` process that loads the plugin) keeps the table for its
+/// whole lifetime, so neither the table nor its strings are ever freed.
 enum ExportedTable {
     /// The backend that the library exports.
     struct Definition: Sendable {
-        /// Supplies the name and the options. Its `open` is not used.
+        /// The source of the backend's name and options. The factory's own `open` is not used.
         let factory: BackendFactory
         let capabilities: BackendCapabilities
         let open: @Sendable (BackendContext) throws(StorageError) -> any RawStore
@@ -165,7 +166,7 @@ private func statusCode(_ error: UnsafeMutablePointer<kv_error>?, _ body: () thr
         return Int32(KV_OK)
     } catch let failure {
         if let error {
-            // The host has zeroed both buffers, so a shorter string is null-terminated.
+            // The host has zeroed both buffers, so leaving the last byte untouched null-terminates each string.
             withUnsafeMutableBytes(of: &error.pointee.message) {
                 $0.copyBytes(from: failure.message.utf8.prefix($0.count - 1))
             }

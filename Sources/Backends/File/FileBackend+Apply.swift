@@ -44,8 +44,9 @@ extension FileBackend {
         }
     }
 
-    /// Splits a batch into runs. Within a run, no key or name appears twice and removals come last. A wipe forms a run
-    /// of its own. For such a run, the steps of `apply` have the same effect as applying the operations in order.
+    /// Splits a batch into runs: sequences of operations that `apply` can stage and commit together, with the same
+    /// effect as applying them in order. Within a run, no key or metadata name appears twice, and removals come last.
+    /// Each wipe is a separate run.
     private static func runs(_ batch: [StorageOperation]) -> [[StorageOperation]] {
         if isAscending(batch) { return [batch] }
         var runs: [[StorageOperation]] = []
@@ -82,8 +83,9 @@ extension FileBackend {
     }
 
     /// Splits a run after each put that replaces a tombstone with a value, or vice versa, without having a newer
-    /// version. After a crash between the rename and the removal of the old file, opening the backend keeps the newer
-    /// record. That undoes the put, so no later operation may be visible.
+    /// version. Such a put renames its file into one directory, and then removes the old file from the other directory.
+    /// After a crash between these steps, opening the backend keeps the record with the newer version. That undoes the
+    /// put, so no later operation of the batch may be visible yet.
     private func parts(
         _ run: [StorageOperation], _ directories: FileDirectories
     ) throws(StorageError) -> [ArraySlice<StorageOperation>] {
@@ -154,7 +156,7 @@ extension FileBackend {
             failure = error
             for (_, temporary) in staged { discard(temporary, directories) }
         }
-        // New names become durable before old ones are removed: no crash may leave a key with neither.
+        // New files become durable before old files are removed, so that a crash never leaves a key with neither.
         try directories.syncDirectories(removals.written)
         // The replaced files become spares only now. Before the directories are synced, a power failure may restore the
         // files' old names.
@@ -195,8 +197,8 @@ extension FileBackend {
         }
     }
 
-    /// Renames a staged file to its final name. The replaced file gets the temporary name and becomes a spare, if it is
-    /// reusable and the limit on spare files allows it.
+    /// Renames a staged file to its final name. The replaced file gets the temporary name and becomes a spare, which a
+    /// later batch overwrites, if the file is reusable and the limit on spare files allows it.
     private func move(
         _ temporary: String, from directory: OpenDirectory, to target: OpenDirectory, _ name: UnsafePointer<CChar>,
         _ removals: inout Removals, spareCapacity capacity: Int

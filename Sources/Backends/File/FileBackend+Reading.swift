@@ -17,8 +17,9 @@ extension FileBackend {
         }
     }
 
-    /// Looks up the key and passes its location to `body`, which returns `nil` if the file is gone. The lookup is then
-    /// repeated, because a concurrent batch may have moved the record and updated the index.
+    /// Looks up the key in the index and passes its location to `body`, which returns `nil` if there is no file at that
+    /// location. In that case the lookup is repeated, because a concurrent batch may have moved the record and updated
+    /// the index.
     func find<Result: Sendable>(
         _ partition: PartitionID, _ key: Key,
         _ body: (FileDirectories, KeyIndex.Location) throws(StorageError) -> Result?
@@ -48,11 +49,11 @@ extension FileBackend {
 
     // MARK: Without the index
 
-    /// Reads a value without searching the index, which would cost about a tenth as much as opening a file. While no
-    /// batch is renaming files, a key's file in the values directory is its current record, provided that the file is
-    /// intact.
-    /// - Returns: `nil` if the index must be consulted: there is no such file, it is corrupt, or a batch was renaming
-    ///   files.
+    /// Reads a value without searching the index. The search would add about a tenth to the cost of opening the file.
+    /// It can be skipped because, while no batch is renaming files, an intact file in the values directory is the key's
+    /// current record.
+    /// - Returns: `nil` if the index must be consulted: there is no such file, the file is corrupt, or a batch was
+    ///   renaming files.
     private func valueWithoutIndex(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         let before = renameSequence.load(ordering: .acquiring)
         guard before.isMultiple(of: 2), Int(partition.rawValue) < partitions,
@@ -63,14 +64,15 @@ extension FileBackend {
         do throws(StorageError) {
             record = try directories.record(.value, key)
         } catch {
-            // If the error matters, the read through the index encounters it again.
+            // The caller now reads through the index, and gets this error again if it affects the key.
             return nil
         }
         atomicMemoryFence(ordering: .acquiring)
         return renameSequence.load(ordering: .relaxed) == before ? record : nil
     }
 
-    /// Runs `body`, which renames files, updates the index and removes replaced files.
+    /// Runs `body`, which renames files, updates the index and removes replaced files. During the call `renameSequence`
+    /// is odd, which makes readers use the index.
     func whileRenaming<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         renameSequence.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
@@ -78,7 +80,8 @@ extension FileBackend {
         do throws(StorageError) {
             return try body()
         } catch {
-            // A file that is not in the index may remain, and must not be read.
+            // A file that is not in the index may remain. Poison the backend before readers can bypass the index again,
+            // so that they never read that file.
             if error.code == .poisoned { isPoisoned.store(true, ordering: .sequentiallyConsistent) }
             throw error
         }
@@ -86,16 +89,17 @@ extension FileBackend {
 
     // MARK: File reuse
 
-    /// Notifies readers that spare files are about to be overwritten. Must be called before overwriting them. A reader
-    /// that opened such a file while it still held a record then repeats its read, using the record's current file.
+    /// Notifies readers that spare files (files of replaced records, kept for reuse) are about to be overwritten. Must
+    /// be called before overwriting them. A reader that opened such a file before its record was replaced then repeats
+    /// the read with the key's current file.
     func announceReuse() {
         reuseCount.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
     }
 
-    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. An `announceReuse`
-    /// before the read is harmless, because those spare files had already been renamed, so `body` can't open them. A
-    /// reader that keeps losing this race takes the write lock, which makes the next batch wait.
+    /// Runs a read, and repeats it if a batch started to overwrite spare files during the read. A call to
+    /// `announceReuse` before the read is harmless, because those spare files had already been renamed, so `body` can't
+    /// open them. A reader that keeps losing this race takes the write lock, which makes the next batch wait.
     func retryingOnReuse<Result: Sendable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
         for _ in 0..<FileBackend.maximumReadAttempts {
             let before = reuseCount.load(ordering: .sequentiallyConsistent)

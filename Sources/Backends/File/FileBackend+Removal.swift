@@ -2,7 +2,8 @@ import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// The remaining work once the new names of a run are durable.
+    /// The work that remains after a run (a part of a batch) has renamed its files into place: the directories to sync,
+    /// and then the files to remove or to reuse.
     struct Removals {
         enum Origin {
             /// The file was replaced by a record in the other directory (values or tombstones).
@@ -45,8 +46,8 @@ extension FileBackend {
 
     /// Removes the files in order, and makes the removals durable.
     /// - Throws: `.poisoned` if a replaced record's file remains. The key then has two files, and only reopening the
-    ///   backend chooses between them and completes the run. Any other failure throws the system's error, after the
-    ///   remaining keys are added back to the index, as if the batch had ended there.
+    ///   backend chooses between them and completes the run. After any other failure, the keys whose files were not
+    ///   removed are added back to the index, as if the batch had ended there, and the system's error is thrown.
     func remove(_ removals: Removals, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in removals.files.enumerated() {
             do throws(StorageError) {
@@ -88,8 +89,8 @@ extension FileBackend {
         do throws(StorageError) {
             try directories.finishWipe(partition, keys)
         } catch {
-            // The marker remains, and reopening the backend would also wipe later writes, so no more writes are
-            // accepted.
+            // The wipe marker remains, so reopening the backend repeats the wipe and would delete later writes too. The
+            // backend therefore accepts no more writes.
             throw FileBackend.partialBatchError(error)
         }
     }

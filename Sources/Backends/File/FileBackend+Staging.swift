@@ -2,11 +2,12 @@ import KVProtocols
 import Synchronization
 
 extension FileBackend {
-    /// The minimum number of files for which syncing the whole file system is cheaper than syncing each file: on ext4
-    /// it takes a quarter of the CPU time per file and a third of the elapsed time.
+    /// The minimum number of files for which syncing the whole file system is cheaper than syncing each file. On ext4,
+    /// `syncfs` takes a quarter of the CPU time per file and a third of the elapsed time.
     private static let syncfsThreshold = 32
 
-    /// Writes and syncs a temporary file for every operation that stores something. Nothing is visible yet.
+    /// Writes and syncs a temporary file for every operation that stores a record or a metadata value. Overwrites spare
+    /// files (files of replaced records) if there are any. Readers see none of the writes yet.
     func stage(
         _ run: ArraySlice<StorageOperation>, _ directories: FileDirectories, _ writerState: inout FileWriterState
     ) throws(StorageError) -> ArraySlice<(operation: StorageOperation, temporary: String)> {
@@ -90,7 +91,7 @@ extension FileBackend {
         try poisoning(file.sync(), directories)
     }
 
-    /// Removes a temporary file after a failure. Errors are ignored, because opening the backend also removes it.
+    /// Removes a temporary file. Errors are ignored, because opening the backend also removes temporary files.
     func discard(_ temporary: String, _ directories: FileDirectories) {
         do throws(StorageError) { try directories.temporary.remove(temporary) } catch {}
     }

@@ -1,7 +1,7 @@
 public import KVProtocols
 import Synchronization
 
-/// One file per key: `ls` in the data directory lists the keys, and `cat mykey` prints the value.
+/// A backend that stores one file per key: `ls` in the data directory lists the keys, and `cat mykey` prints the value.
 ///
 /// The record's header is in the extended attribute `user.kv.record`, which is set before the file gets its final name.
 /// Tombstones and metadata are stored in hidden directories. A batch is written as temporary files that are synced,
@@ -11,7 +11,8 @@ import Synchronization
 /// Later batches overwrite the files of replaced records (`SpareFiles`). Another program that keeps such a file open
 /// may therefore see a different record in it. A file with a second hard link is never overwritten.
 ///
-/// A key is always in the partition of its slot, because a file name has no space for a partition ID.
+/// A key can be stored only in the partition that its slot belongs to, because a file name has no space for a partition
+/// ID.
 public final class FileBackend: StorageBackend {
     /// The entry for the registry: type `file`, no options.
     public static let factory = BackendFactory(
@@ -32,12 +33,13 @@ public final class FileBackend: StorageBackend {
 
     let partitions: Int
     let path: String
-    /// One shard per partition.
+    /// The key index and its lock for each partition, by partition ID.
     let shards: [FileShard]
     let isPoisoned = Atomic<Bool>(false)
-    /// A sequence counter that is odd while a batch is renaming files, when the index may not match their locations.
+    /// A sequence counter that is odd while a batch is renaming files. During that time, the index may not match the
+    /// files' locations.
     let renameSequence = Atomic<UInt64>(0)
-    /// Held while a batch is applied: batches never overlap.
+    /// The writer's state. Its lock is held while a batch is applied, so batches never overlap.
     let writerState = Mutex(FileWriterState())
     /// How many times a batch has started to overwrite former record files.
     let reuseCount = Atomic<UInt64>(0)
@@ -110,7 +112,7 @@ public final class FileBackend: StorageBackend {
         let directories = try openDirectories()
         try directories.requireHiddenDirectories()
         var (count, bytes) = (0, 0.0)
-        // A small sample would miss a few large values among many small ones.
+        // Sample about 512 files in total, because a small sample would miss a few large values among many small ones.
         let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
             let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
@@ -166,7 +168,7 @@ public final class FileBackend: StorageBackend {
         try close()
         for index in indexes {
             for key in index.page(after: nil, prefix: [], limit: .max).keys {
-                // A user's file is indexed like a key, but has no header.
+                // A file that a user put into the directory is indexed like a key, but has no header. Keep it.
                 let name = FileName.name(of: key)
                 let header = try directories.values.file(name)?
                     .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)

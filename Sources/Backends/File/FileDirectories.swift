@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// The backend's directories, and the functions that read their files.
+/// The file backend's directories, and the functions that read their files.
 ///
 /// This is a class, so that a reader keeps all directories open with one reference.
 final class FileDirectories: Sendable {
-    /// The longest value that the backend stores, in bytes.
+    /// The maximum length of a value, in bytes.
     static let longestValue = 64 << 20
     static let hiddenNames = [".backend-tombstones", ".backend-metadata", ".backend-temporary"]
 
@@ -12,11 +12,12 @@ final class FileDirectories: Sendable {
     let values: OpenDirectory
     /// One empty file per deleted key.
     let tombstones: OpenDirectory
-    /// One file per metadata value. It holds a CRC-32C of the name and the value, followed by the value.
+    /// One file per metadata value. Each file holds a CRC-32C of the file name and the value, followed by the value.
     let metadata: OpenDirectory
     /// The directory for files that are incomplete or not synced yet.
     let temporary: OpenDirectory
-    /// Whether the hidden directories were created just now. If so, the existing files were never records.
+    /// Whether this instance created the hidden directories. If so, the backend has never used the data directory, and
+    /// any files in it are not records.
     let isNew: Bool
 
     init(_ path: String) throws(StorageError) {
@@ -27,8 +28,8 @@ final class FileDirectories: Sendable {
         temporary = try OpenDirectory(FileDirectories.hiddenNames[2], in: values)
     }
 
-    /// Shares the directories of `other` under a separate reference count, so that threads don't contend for one
-    /// counter.
+    /// Creates a second object for the same open directories. It has a separate reference count, so that threads don't
+    /// contend for one counter.
     init(sharing other: FileDirectories) {
         values = other.values
         tombstones = other.tombstones
@@ -139,7 +140,7 @@ final class FileDirectories: Sendable {
         return (0..<4).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
     }
 
-    /// The verified value of the file; `nil` when it is missing.
+    /// Reads and verifies the metadata file `name`, and returns its value, or `nil` if the file is missing.
     func metadataValue(_ name: String) throws(StorageError) -> [UInt8]? {
         guard let file = try metadata.file(name) else { return nil }
         let length = try file.length()

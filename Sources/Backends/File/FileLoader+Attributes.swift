@@ -1,15 +1,16 @@
 import KVProtocols
 
-/// Some ways of copying drop the extended attributes of files (`cp -r`, `rsync -a`, `tar`, many backup programs). The
-/// values survive, but their versions are unknown.
+/// Detects a data directory that was copied without extended attributes (`cp -r`, `rsync -a`, `tar`, many backup
+/// programs). The values survive such a copy, but their versions are lost.
 extension FileLoader {
     /// The name of a marker attribute on the tombstone directory, which users do not edit. If the marker is missing,
-    /// either a copy has dropped the attributes, or an older version created the directory.
+    /// either a copy has dropped the attributes, or an older release created the directory.
     private static let markerAttribute = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
-    /// If the marker is present and fewer files than this lack a header, those files are assumed to have been edited
-    /// individually. Other replicas have their records.
+    /// The minimum number of sampled files without a header for which a directory that has the marker is rejected. If
+    /// there are fewer, those files are assumed to have been edited individually, and other replicas have their
+    /// records.
     private static let minimumMissingHeaders = 3
 
     /// Rejects a directory in which most files have lost their header. Opens up to 64 files.
@@ -19,7 +20,7 @@ extension FileLoader {
         var (missing, withHeader) = (filesWithoutKey, 0)
         for (key, location) in sample() {
             guard let file = try directories[location].file(FileName.name(of: key)) else { continue }
-            // Any attribute, valid or not, shows that attributes were copied.
+            // Even an invalid header shows that attributes were copied.
             let hasHeader = try file.attribute(OpenFile.headerAttribute, limit: RecordHeader.length) != nil
             if hasHeader { withHeader += 1 } else { missing += 1 }
         }

@@ -7,7 +7,7 @@ struct FileLoader {
     private(set) var indexes: [KeyIndex]
     /// The number of directory entries that are not records: other files, links and subdirectories.
     private(set) var ignoredCount = 0
-    /// The number of files with a hashed name that lack the attribute with their key.
+    /// The number of files whose name is a hash of their key, but which lack the attribute that holds the key itself.
     private(set) var filesWithoutKey = 0
 
     /// Opens the directory. O(number of keys), without opening their files.
@@ -48,7 +48,8 @@ struct FileLoader {
             try file.setAttribute(OpenFile.headerAttribute, [UInt8](repeating: 0, count: RecordHeader.length))
         } catch {
             do throws(StorageError) { try directories.temporary.remove(name) } catch {}
-            // A directory that is in use has already passed this test, and must remain readable on a full disk.
+            // A directory that a node has used before has already passed this test, and must remain readable on a full
+            // disk.
             if error.code == .full, try isInUse() { return }
             throw error
         }
@@ -99,9 +100,10 @@ struct FileLoader {
         return !bytes.isEmpty && FileName.name(of: key) == name ? key : nil
     }
 
-    /// Keeps the newer of a key's two records. Both exist if a crash occurred between renaming a record into one
-    /// directory and removing its predecessor from the other. The batch was not acknowledged, so either record is
-    /// valid, and the newer one is preferred.
+    /// Keeps the newer of a key's two records, its value and its tombstone, and removes the other. Both exist if a
+    /// crash occurred between renaming a record into one directory and removing its predecessor from the other. The
+    /// batch was not acknowledged, so either record is valid, and the newer one is preferred.
+    /// - Returns: the location of the record that was kept.
     private func keepNewer(of key: Key) throws(StorageError) -> KeyIndex.Location {
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// The name of a key's file: the key itself wherever possible, so that `ls` lists the keys.
+/// Converts between keys and file names. A key's file name is the key itself wherever possible, so that `ls` lists the
+/// keys.
 ///
 /// The following are escaped as `%` and two uppercase hexadecimal digits: `%`, `/`, control characters, a leading `.`
 /// (hidden files are not keys), and the first letter of `lost+found` (which file systems create in their root). A name
@@ -31,7 +32,7 @@ enum FileName {
     /// Whether the name is a hash instead of an escaped key.
     static func isHashed(_ name: String) -> Bool { name.utf8.starts(with: hashPrefix.utf8) }
 
-    /// The key whose file has this name; `nil` for a name that no key has.
+    /// Decodes a file name into its key. Returns `nil` if the name is not the escaped form of any key.
     static func key(of name: String) -> Key? {
         var bytes: [UInt8] = []
         var rest = Array(name.utf8)[...]

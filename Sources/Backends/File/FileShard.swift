@@ -4,8 +4,8 @@ import Synchronization
 /// The index of one partition, with its own lock, so that readers of different partitions don't block each other.
 final class FileShard: Sendable {
     struct State {
-        /// `nil` once the backend is closed. Each shard refers to the same directories, so a reader needs only one
-        /// lock.
+        /// The backend's directories, or `nil` once the backend is closed. Every shard refers to the same directories,
+        /// so that a reader gets them and the index under one lock.
         var directories: FileDirectories?
         var index: KeyIndex
     }

@@ -67,7 +67,8 @@ struct KeyIndex {
         return before
     }
 
-    /// Up to `limit` keys that start with `prefix` and follow `after`, and whether no more such keys exist.
+    /// Returns up to `limit` keys that start with `prefix` and sort after `after`. `isLast` is `true` if there are no
+    /// more such keys.
     func page(after: Key?, prefix: [UInt8], limit: Int) -> (keys: [Key], isLast: Bool) {
         let start = after.map { max($0, Key(unchecked: prefix)) } ?? Key(unchecked: prefix)
         var chunk = chunkIndex(for: start)
@@ -117,7 +118,8 @@ struct KeyIndex {
 /// Keys packed into one byte array.
 private struct Chunk {
     private var bytes: [UInt8] = []
-    /// For each key: its end offset in `bytes` times two, plus one if it is a tombstone.
+    /// One entry per key. The lowest bit is set for a tombstone, and the other bits hold the key's end offset in
+    /// `bytes`.
     private var ends: [UInt32] = []
 
     var count: Int { ends.count }
@@ -134,7 +136,8 @@ private struct Chunk {
         ends[position] = ends[position] & ~1 | (location == .tombstone ? 1 : 0)
     }
 
-    /// Negative, zero or positive as the stored key is below, equal to or above `key`.
+    /// Compares the key at `position` with `key`. Like `memcmp`, returns a negative number, zero or a positive number
+    /// if the stored key is less than, equal to or greater than `key`.
     func compare(_ position: Int, with key: Key) -> Int {
         guard position < count else { return 1 }
         let range = range(position)

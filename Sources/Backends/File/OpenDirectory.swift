@@ -74,8 +74,8 @@ final class OpenDirectory: Sendable {
         return try newFile(name)
     }
 
-    /// Whether the file can be overwritten under another name: it has no second hard link, still has its original owner
-    /// and mode, and occupies at most `limit` bytes on disk.
+    /// Whether the file can be reused for another record: it has no second hard link, still has its original owner and
+    /// mode, and occupies at most `limit` bytes on disk.
     func isReusable(_ name: UnsafePointer<CChar>, atMost limit: Int) -> Bool {
         var status = stat()
         return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && status.st_mode == S_IFREG | 0o600

@@ -31,8 +31,9 @@ struct OpenFile: ~Copyable {
         return Int(status.st_size)
     }
 
-    /// Reads the whole file, which must have `count` bytes. Returns `nil` if it is shorter, or if reading up to `limit`
-    /// bytes shows that it is longer.
+    /// Reads the entire file, which is expected to have `count` bytes.
+    /// - Parameter limit: the size of the read buffer. To detect a longer file, pass more than `count`.
+    /// - Returns: `nil` if the number of bytes read is not `count`.
     func read(_ count: Int, atMost limit: Int) throws(StorageError) -> [UInt8]? {
         var code: Int32 = 0
         let bytes: [UInt8]
@@ -54,11 +55,11 @@ struct OpenFile: ~Copyable {
     /// The length in bytes up to which reads use a buffer on the stack.
     private static let maximumStackReadBytes = 4096
 
-    /// Reads until the buffer has `count` bytes or the file ends.
-    /// - Returns: how many bytes were read; an error is left in `code`.
+    /// Reads until the buffer has `count` bytes or the file ends. On failure, stores `errno` in `code`.
+    /// - Returns: the number of bytes read.
     private func fill(_ buffer: UnsafeMutableRawBufferPointer, _ count: Int, _ code: inout Int32) -> Int {
         var filled = 0
-        // Makes at least one call, as the file of an empty value may have grown.
+        // Call `read` even if `count` is zero, to detect that the file of an empty value has grown.
         while filled < max(count, 1) {
             let got = Self.read(descriptor, UnsafeMutableRawBufferPointer(rebasing: buffer[filled...]))
             if got < 0, errno == EINTR { continue }
@@ -119,7 +120,8 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Whether the error from reading an attribute means that it is missing, or too long to be the backend's.
+    /// Whether the error from reading an attribute means that the attribute is missing, or is too long for the backend
+    /// to have written it.
     private static func isMissingAttribute(_ code: Int32) -> Bool {
         code == ENODATA || code == ERANGE
     }
@@ -149,10 +151,11 @@ struct OpenFile: ~Copyable {
     /// - Returns: the error number; 0 for success. A failed sync must never be retried.
     func sync() -> Int32 { OpenFile.sync(descriptor) }
 
-    /// An fsync that reaches the storage medium.
+    /// Calls `fsync` on the descriptor.
+    /// - Returns: the error number; 0 for success.
     static func sync(_ descriptor: Int32) -> Int32 {
         while fsync(descriptor) != 0 {
-            // Only `EINTR` is safe to retry: an interrupted call did nothing, so it implies nothing about the data.
+            // Only `EINTR` is safe to retry: an interrupted call did nothing, so it does not mean that a write failed.
             if errno != EINTR { return errno }
         }
         return 0

@@ -10,7 +10,7 @@ struct SpareFiles {
     static let maximumFileBytes = 8_192
 
     private var names: [String] = []
-    /// The number of names at the front of `names` that are taken.
+    /// The number of names at the front of `names` that `take` has already returned.
     private var taken = 0
 
     var count: Int { names.count - taken }

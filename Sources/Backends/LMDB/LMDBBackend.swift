@@ -59,6 +59,7 @@ public final class LMDBBackend: StorageBackend {
 
     /// Looks up a record, and returns the result of `body` for its LMDB key and value; `nil` if there is no such
     /// record.
+    /// - Parameter bytes: the number of bytes at the start of the value that `body` reads.
     /// - Throws: `.damaged` if `body` returns `nil`.
     @inline(__always)
     private func find<Result: Sendable>(

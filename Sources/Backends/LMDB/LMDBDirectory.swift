@@ -4,8 +4,8 @@ import Synchronization
 
 import Glibc
 
-/// Registers an LMDB directory as open in this process. A process must not open an environment twice, because closing
-/// one handle would release the file locks of the other.
+/// An LMDB directory's entry in the process-wide set of open directories. A process must not open an environment twice,
+/// because closing one handle would release the file locks of the other.
 struct LMDBDirectory: Sendable {
     private struct Identity: Hashable {
         var device: UInt64
@@ -40,7 +40,7 @@ struct LMDBDirectory: Sendable {
         self.identity = identity
     }
 
-    /// Makes the names of the files durable, as LMDB syncs only their content.
+    /// Syncs the directory, which makes its file names durable. LMDB syncs only the files' content.
     static func sync(_ path: String) throws(LMDBError) {
         let descriptor = Self.openDirectory(path)
         guard descriptor >= 0 else { throw LMDBError(code: errno) }

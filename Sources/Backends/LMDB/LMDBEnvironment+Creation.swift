@@ -32,7 +32,7 @@ extension LMDBEnvironment {
         }
     }
 
-    /// The approximate length that LMDB gives its reader table.
+    /// The approximate size of LMDB's reader table (`lock.mdb`), in bytes.
     private static let readerTableBytes = 12 << 10
 
     /// Allocates disk space for the reader table. LMDB maps the file, so each page would otherwise be allocated only
@@ -42,8 +42,8 @@ extension LMDBEnvironment {
         let descriptor = open("\(path)/lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw LMDBError(code: errno) }
         defer { close(descriptor) }
-        // A process that uses the table holds a lock on the file's first byte. If so, the table is valid and must not
-        // be changed.
+        // A process that uses the table holds a lock on the file's first byte. If the lock is taken, the table is valid
+        // and must not be changed.
         var lock = flock()
         lock.l_type = Int16(F_WRLCK)
         lock.l_whence = Int16(SEEK_SET)

@@ -3,11 +3,12 @@ import CLMDB
 import KVProtocols
 
 extension LMDBEnvironment {
-    /// The name of the separate metadata database of the first storage format. Its root is an entry in the unnamed
-    /// database.
+    /// The name of the separate database in which the legacy storage format kept metadata. The root of that database is
+    /// an entry in LMDB's unnamed database.
     private static let legacyMetadataName = "metadata"
 
-    /// Opens the unnamed database. A database in the first format is migrated atomically to the current format.
+    /// Opens LMDB's unnamed database, which holds the records and the metadata. A database in the legacy format is
+    /// migrated atomically to the current format.
     static func openDatabase(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi {
         while true {
             do throws(LMDBError) {
@@ -42,15 +43,17 @@ extension LMDBEnvironment {
         return database
     }
 
-    /// Opens the database without writing; `nil` if it is in the first format. A database with unreadable pages is
-    /// assumed to be in the current format, because the first format is old, and the readable part is still useful.
+    /// Opens the database without writing, or returns `nil` if it is in the legacy format. A database with unreadable
+    /// pages is assumed to be in the current format, because the legacy format is old, and the readable part is still
+    /// useful.
     private static func openIfCurrentFormat(_ environment: OpaquePointer) throws(LMDBError) -> MDB_dbi? {
         var transaction: OpaquePointer?
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
         defer { mdb_txn_abort(transaction) }
-        // The previous process may have detached the reader table from its file. LMDB rebuilds the table only if no
-        // other program has it open, and a commit with a stale transaction number would corrupt the database.
+        // The reader table in `lock.mdb` may be stale, because a previous process that was over its disk quota may have
+        // switched to a private copy of the table. LMDB rebuilds the table only if no other program has it open, and a
+        // commit with a stale transaction number would corrupt the database.
         var information = MDB_envinfo()
         try LMDBError.check(mdb_env_info(environment, &information))
         guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleReaderTable }

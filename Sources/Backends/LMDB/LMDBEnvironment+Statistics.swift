@@ -9,7 +9,8 @@ extension LMDBEnvironment {
     private static let freeList: MDB_dbi = 0
     /// The number of meta pages at the beginning of the file.
     private static let metaPageCount = 2
-    /// A reader that pins more than this many bytes of the file is reported to the operator.
+    /// The amount of free space, in bytes, that another program's reader must keep from being reused before the
+    /// operator is notified.
     private static let noticeThresholdBytes = 256 << 20
 
     /// Returns the statistics. LMDB and the file system maintain all of them except the number of metadata entries,
@@ -49,7 +50,8 @@ extension LMDBEnvironment {
         return statistics
     }
 
-    /// The bytes that another program's reader prevents from being reused, with a notice if there are enough to report.
+    /// Returns the number of free bytes that another program's reader prevents from being reused, and a notice for the
+    /// operator. The notice is empty below `noticeThresholdBytes`.
     private func pinnedSpace(_ transaction: OpaquePointer, of free: Int) throws(LMDBError) -> (
         bytes: Int, notice: String
     ) {
@@ -67,8 +69,9 @@ extension LMDBEnvironment {
         )
     }
 
-    /// The bytes that were freed since `commit`, which LMDB retains for a reader that began at that commit. The free
-    /// list has an entry for each commit that freed pages, with the number of pages followed by their page numbers.
+    /// The number of bytes freed since the transaction `commit`. LMDB retains these bytes for a reader that began at
+    /// that commit. The free list has an entry for each commit that freed pages, with the number of pages followed by
+    /// their page numbers.
     private func bytesFreed(since commit: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
         let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeList)
         defer { cursor.close() }

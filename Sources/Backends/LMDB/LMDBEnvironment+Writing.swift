@@ -48,8 +48,9 @@ extension LMDBEnvironment {
             if error.isMapFull { return false }
             // LMDB finds corruption while it updates the free list, before it writes the meta page.
             if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
-            // A transaction never overwrites pages in use, so it had no effect if it ran out of space before its meta
-            // page was written. If writing the meta page had failed, LMDB would reject the next transaction.
+            // A transaction never overwrites pages in use, so running out of space before the meta page is written
+            // leaves the database unchanged. If writing the meta page had failed, LMDB would reject the next
+            // transaction, so check that one can still begin.
             if let full = outOfSpaceError(error, environment), canBegin(environment) {
                 throw full.storageError("cannot commit the batch", path: path)
             }
@@ -63,9 +64,9 @@ extension LMDBEnvironment {
         return true
     }
 
-    /// Clears the slots of dead readers, once a second. A process that is killed during a read leaves its slot behind,
-    /// which would keep the pages of its snapshot from ever being reused. A failure is harmless, because the check is
-    /// repeated.
+    /// Clears the reader table slots of processes that have died, at most once a second. A process that is killed
+    /// during a read leaves its slot behind, which would keep the pages of its snapshot from ever being reused. A
+    /// failure is harmless, because the check is repeated.
     private func clearDeadReaders(of environment: OpaquePointer) {
         let now = ContinuousClock.now
         guard now >= nextReaderCheck else { return }
@@ -88,20 +89,21 @@ extension LMDBEnvironment {
     /// The out-of-space error that caused `error`; `nil` if `error` had another cause.
     private func outOfSpaceError(_ error: LMDBError, _ environment: OpaquePointer) -> LMDBError? {
         if error.isDiskFull { return error }
-        // The space may be free again by now.
+        // A partial write means that space ran out, even if the file can grow again by now.
         if error.code == LMDBError.partialWrite.code { return fileGrowthError(environment) ?? LMDBError(code: ENOSPC) }
         return error.code == EIO ? fileGrowthError(environment) : nil
     }
 
-    /// The error that keeps the file from growing by even a small amount, if there is one.
+    /// Tests whether the file can grow by `lowSpaceBytes`. Returns the out-of-space error if it can't, and otherwise
+    /// `nil`.
     private func fileGrowthError(_ environment: OpaquePointer) -> LMDBError? {
         var file: mdb_filehandle_t = -1
         var disk = statvfs()
         guard mdb_env_get_fd(environment, &file) == MDB_SUCCESS, fstatvfs(file, &disk) == 0 else { return nil }
         let free: UInt64 = FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
         if free < LMDBEnvironment.lowSpaceBytes { return LMDBError(code: ENOSPC) }
-        // The file system's statistics reflect neither quotas nor file size limits. Anything that this test adds to the
-        // file is overwritten later.
+        // The file system's statistics reflect neither quotas nor file size limits, so try to allocate the space. LMDB
+        // later overwrites anything that this test adds to the file.
         var status = stat()
         guard fstat(file, &status) == 0 else { return nil }
         let result = LMDBError(code: posix_fallocate(file, status.st_size, off_t(LMDBEnvironment.lowSpaceBytes)))
@@ -136,7 +138,7 @@ extension LMDBEnvironment {
     }
 
     /// Extends the file to include its highest page. LMDB does not write that page if one transaction both allocated
-    /// and freed it.
+    /// and freed the page.
     private func extendFileIfNeeded(of environment: OpaquePointer) throws(LMDBError) {
         let end = try LMDBEnvironment.neededBytes(environment)
         // No process truncates the file while it is open, so a length that was verified once needs no second check.
@@ -191,7 +193,8 @@ extension LMDBEnvironment {
             withoutReaders {
                 guard let handle else { return }
                 self.handle = nil
-                // LMDB can't end the interrupted transaction, so these files stay open until the process exits.
+                // LMDB can't end the write transaction that an unreadable page interrupted, so the files stay open
+                // until the process exits.
                 guard !isFrozen else { return directory.abandon(path) }
                 mdb_env_close(handle)
                 directory.release()

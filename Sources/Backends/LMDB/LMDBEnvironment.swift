@@ -12,25 +12,25 @@ import Glibc
 /// of all `readers` are held, and are read while `writer` or the lock of one reader is held. `writer` guards
 /// `verifiedFileLength`, `isFrozen` and `nextReaderCheck`. The rest is constant or atomic.
 final class LMDBEnvironment: @unchecked Sendable {
-    /// The map doubles until it reaches this size, and then grows in steps of this size.
+    /// The maximum number of bytes by which the map grows at a time. Below this size, the map doubles.
     static let largestMapStep = 64 << 30
 
-    /// With fewer free bytes than this, a partial write is attributed to a full disk.
+    /// The amount of free space, in bytes, below which a failed write is attributed to a full disk.
     static let lowSpaceBytes: UInt64 = 1 << 20
 
     let path: String
     private let guardKey = LMDBGuard.key
-    /// The unnamed database, which holds everything; see `LMDBLayout`.
+    /// LMDB's unnamed database, which holds all records and metadata; see `LMDBLayout`.
     let database: MDB_dbi
 
     /// The `MDB_env` pointer; `nil` once the environment is closed.
     var handle: OpaquePointer?
     /// Whether a failed resize has left the environment without a memory map, so that nothing can be read.
     var isUnmapped = false
-    /// Whether a block could not be read during a write. If so, no more writes are possible and the environment can't
+    /// Whether an unreadable page has interrupted a write. If so, no more writes are possible and the environment can't
     /// be closed, but reads continue to work. Guarded by `writer`.
     var isFrozen = false
-    /// The length in bytes that the file is known to have at least. Guarded by `writer`.
+    /// A lower bound on the length of `data.mdb`, in bytes, from the last check. Guarded by `writer`.
     var verifiedFileLength = 0
     /// The time of the next check for the slots of dead readers. Guarded by `writer`.
     var nextReaderCheck = ContinuousClock.now
@@ -68,7 +68,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
         do throws(LMDBError) {
             try LMDBError.check(mdb_env_set_mapsize(handle, mapSize))
-            // Allows one named database, for the metadata of the first storage format.
+            // Allows one named database, which the legacy storage format used for metadata.
             try LMDBError.check(mdb_env_set_maxdbs(handle, 1))
             // Default sync mode: no MDB_NOSYNC, MDB_NOMETASYNC or MDB_WRITEMAP. MDB_NOTLS ties a read transaction to
             // its object instead of to a thread, so that a pool can hold it.
@@ -78,7 +78,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             try LMDBError.check(mdb_env_sync(handle, 1))
             try LMDBPageCheck.run(handle)
             try extendFile(of: handle)
-            // Slots of dead readers keep old pages from being reused, so that the file grows.
+            // Clear the slots of dead readers. They would keep old pages from being reused, and make the file grow.
             try LMDBError.check(mdb_reader_check(handle, nil))
             return (handle, try openDatabase(handle))
         } catch {
@@ -186,7 +186,8 @@ final class LMDBEnvironment: @unchecked Sendable {
         }
     }
 
-    /// A number that differs between most threads. Thread descriptors are at least a page apart.
+    /// A hash of the current thread's ID, which differs between most threads. It ignores the low 12 bits, because
+    /// thread descriptors are at least a page apart.
     private static var threadHash: Int {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }

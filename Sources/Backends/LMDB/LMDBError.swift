@@ -37,7 +37,8 @@ struct LMDBError: Error {
     var isUnreadable: Bool { code == kv_unreadable }
     var isDiskFull: Bool { [ENOSPC, EDQUOT, EFBIG].contains(code) }
 
-    /// Whether only a corrupt file explains the code, given how this backend calls LMDB.
+    /// Whether the code indicates a corrupt file. Given how this backend calls LMDB, none of these codes can have
+    /// another cause.
     var isCorruption: Bool {
         [
             MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INCOMPATIBLE, MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_BAD_TXN,

@@ -26,8 +26,8 @@ struct LMDBForeignReader {
         return oldest
     }
 
-    /// Parses a line of LMDB's reader list: process, thread, commit or `-`. `nil` for a heading, an idle reader, or a
-    /// reader of this process.
+    /// Parses a line of LMDB's reader list, which has the process ID, the thread, and the commit number (`-` if the
+    /// reader is idle). Returns `nil` for a heading, an idle reader, or a reader of this process.
     private init?(_ line: String) {
         let words = line.split(whereSeparator: \.isWhitespace)
         guard words.count == 3, let pid = Int(words[0]), let commit = Int(words[2]), pid != Int(getpid()) else {

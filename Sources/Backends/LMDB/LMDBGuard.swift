@@ -4,14 +4,17 @@ import CLMDB
 
 import Glibc
 
-/// Makes LMDB calls return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
+/// Support for guarded LMDB calls (`kv_guarded_*` in `CLMDB/shim.h`). An unreadable disk block or a corrupt page would
+/// crash an ordinary call with a signal. A guarded call returns `LMDBError.unreadable` instead.
 enum LMDBGuard {
     /// The fault handler's thread-local key for guarded calls that only read.
     static let key = kv_faults_read_key()
     /// The fault handler's thread-local key for guarded calls that write.
     static let writeKey = kv_faults_write_key()
 
-    /// Opens the environment, and protects its reader table against SIGBUS on a file system that is over quota.
+    /// Opens the environment, and protects its reader table against SIGBUS on a file system that is over quota. After
+    /// such a fault, the handler detaches the table: it replaces the shared mapping with a private copy, and locks
+    /// other processes out.
     static func open(_ environment: OpaquePointer, path: String, flags: Int32) throws(LMDBError) {
         kv_faults_protect_mapping("lock.mdb", 0)
         let detached = kv_faults_detached_mappings()
@@ -23,8 +26,8 @@ enum LMDBGuard {
         }
         try LMDBError.checkOpening(code)
         try closeOnExec(environment)
-        // LMDB downgrades its lock at the end of the call, so a reader table that was detached from its file during the
-        // call is not protected.
+        // Fail if the reader table was detached while the environment was being opened. LMDB downgrades its file lock
+        // at the end of that call, so other processes would no longer be locked out.
         guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }
     }
 
@@ -35,8 +38,9 @@ enum LMDBGuard {
         guard fcntl(file, F_SETFD, FD_CLOEXEC) == 0 else { throw LMDBError(code: errno) }
     }
 
-    /// Whether these bytes of the map are readable now. They stay in memory long enough to be copied, unless the kernel
-    /// reclaims their page in that short interval.
+    /// Whether the first `count` bytes of `value`, which is in the memory map, can be read without a fault. The check
+    /// loads the bytes into memory. They stay there long enough to be copied, unless the kernel reclaims their page in
+    /// that short interval.
     static func canRead(_ value: MDB_val, atMost count: Int = .max) -> Bool {
         kv_guarded_look(key, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
     }

@@ -45,7 +45,7 @@ enum LMDBLayout {
 
     @inline(__always)
     static func key(_ stored: MDB_val) -> Key {
-        // The buffer is rebased, because making an array of a slice of raw bytes copies byte by byte.
+        // Rebase the buffer, because creating an array from a slice of raw bytes copies one byte at a time.
         Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: stored.bytes[prefixLength...])))
     }
 
@@ -59,7 +59,8 @@ enum LMDBLayout {
         return header
     }
 
-    /// The verified record of the key whose LMDB key is `wanted`; `nil` if verification fails. Copies the value once.
+    /// Decodes and verifies a record from its LMDB value and its LMDB key. Returns `nil` if verification fails. Copies
+    /// the value once.
     @inline(__always)
     static func record(_ stored: MDB_val, of wanted: MDB_val) -> Record? {
         kv_prefetch(stored.mv_data, stored.mv_size)
@@ -87,8 +88,8 @@ enum LMDBLayout {
         ]
     }
 
-    /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`, which keys of the
-    /// first storage format did not have.
+    /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`. The prefix is
+    /// excluded because keys in the legacy storage format did not have it.
     private static func checkedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataKeyPrefix.count)) }
 
     static func metadataValue(_ value: [UInt8], key: [UInt8]) -> [UInt8] {
@@ -96,7 +97,7 @@ enum LMDBLayout {
         return (0..<checksumLength).map { UInt8(truncatingIfNeeded: checksum >> UInt32($0 * 8)) } + value
     }
 
-    /// The verified value; `nil` if verification fails.
+    /// Decodes a metadata value and verifies its checksum. Returns `nil` if verification fails.
     static func metadata(_ stored: MDB_val, key: [UInt8]) -> [UInt8]? {
         let bytes = stored.bytes
         guard bytes.count >= checksumLength else { return nil }
@@ -107,7 +108,7 @@ enum LMDBLayout {
 }
 
 extension MDB_val {
-    /// The bytes, which are valid until the transaction ends or writes.
+    /// The bytes that this value points to. They are valid until the transaction ends or performs a write.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: mv_data, count: mv_size) }
 }
 

@@ -1,15 +1,17 @@
 #if LMDB
 import Glibc
 
-/// Checks the two meta pages before LMDB reads them. LMDB trusts their fields: it would try to map a file that claims
-/// to be petabytes long and report that it is out of memory, or silently open the older of the two states.
+/// Checks the two meta pages before LMDB reads them, because LMDB trusts their fields. With corrupt fields, LMDB might
+/// try to map a file that claims to be petabytes long and report that it is out of memory, or silently open the older
+/// of the two commits.
 enum LMDBMetaCheck {
     /// The largest valid difference between the two commit numbers. They are consecutive, or three apart if a failed
     /// sync lost a meta page.
     private static let largestCommitGap: UInt64 = 3
 
-    /// After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map, the tree of free
-    /// pages (its first u32 is the page length), the main tree, u64 last page, u64 commit number.
+    /// The fields of a meta page. They follow the page header in this order: u32 magic number, u32 version, u64
+    /// address, u64 length of the map, the tree of free pages (its first u32 is the page length), the main tree, u64
+    /// last page, u64 commit number.
     private struct Meta {
         private static let trees = LMDBPage.headerLength + 24
         private static let numbers = trees + 2 * LMDBTree.length

@@ -18,10 +18,10 @@ struct LMDBPage {
     let bytes: UnsafeRawBufferPointer
 
     var number: UInt64 { load(0) }
-    /// `nil` for a kind of page that does not occur in a tree.
+    /// The page's kind, or `nil` if it is of a kind that does not occur in a tree.
     var kind: Kind? { Kind(rawValue: load(10)) }
 
-    /// In the first page of an overflow value: how many pages the value occupies.
+    /// The number of pages that an overflow value occupies. Valid only in the first page of that value.
     var overflowPages: UInt64 { UInt64(load(12) as UInt32) }
 
     private var offsetsEnd: Int { Int(load(12) as UInt16) }
@@ -42,7 +42,7 @@ struct LMDBPage {
     struct Node {
         let key: UnsafeRawBufferPointer
         let value: UnsafeRawBufferPointer
-        /// The child page. Valid only in a branch.
+        /// The child's page number. Valid only in a branch.
         let child: UInt64
         /// The length of the value if it is stored in overflow pages. `value` then holds the number of the first such
         /// page.
@@ -51,6 +51,7 @@ struct LMDBPage {
         let isTree: Bool
     }
 
+    /// Parses the node at `index`.
     /// - Parameter index: less than `count`. The page must satisfy `hasValidHeader`.
     /// - Returns: `nil` if the node does not fit into the page.
     func node(_ index: Int, isBranch: Bool) -> Node? {

@@ -10,8 +10,8 @@ import Glibc
 /// invariant that LMDB relies on: each page is used once, keys ascend within and across pages, and the page and entry
 /// counts match the meta page. Flipped bits inside records are detected by the records' own checksums.
 final class LMDBPageCheck {
-    /// If a tree has more leaves than this (1 GiB), only its branch pages are read, which are about 1% of all pages.
-    /// Startup must not have to read all of a large file.
+    /// The maximum number of leaf pages (1 GiB) in a tree that is checked completely. In a larger tree only the branch
+    /// pages are read, which are about 1% of all pages, so that startup does not have to read all of a large file.
     private static let maximumCheckedLeaves: UInt64 = 1 << 18
     /// The number of meta pages at the beginning of the file.
     private static let metaPageCount: UInt64 = 2
@@ -26,7 +26,7 @@ final class LMDBPageCheck {
 
     private let file: mdb_filehandle_t
     private let pageLength: Int
-    /// The number of pages in use; the file may be longer.
+    /// The number of pages according to the meta page, including free pages. The file may be longer.
     private let pages: UInt64
     /// The number of pages in the file. LMDB does not write pages that a transaction allocated and then freed, so a
     /// valid file may lack free pages at its end.
@@ -40,13 +40,15 @@ final class LMDBPageCheck {
     private var order = Order.bytes
     private var readsLeaves = true
     private var readsOverflow = true
-    /// The greatest key so far. `isBound` marks a separator key from a branch page, which the next leaf key may equal.
+    /// The greatest key so far. `isBound` is `true` if it is a separator key from a branch page, which the next leaf
+    /// key may equal.
     private var last: (key: [UInt8], isBound: Bool)?
     private var branchPages: UInt64 = 0
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
     private var entries: UInt64 = 0
-    /// The subtrees that remain to be checked. Entries refer to subtrees in databases of the first storage format.
+    /// The subtrees that remain to be checked. Only databases in the legacy storage format have entries that refer to
+    /// subtrees.
     private var trees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
@@ -66,7 +68,8 @@ final class LMDBPageCheck {
             throw .inconsistentPages
         }
         let stored = min(pages, Int(status.st_size) / pageLength)
-        // Each missing page needs an entry in the free list. This also bounds the memory for `visited`.
+        // Each page that is missing from the end of the file needs an eight-byte entry in the free list. This check
+        // also bounds the memory for `visited`.
         guard pages - stored <= Int(status.st_size) / wordLength else { throw .truncated }
         let check = LMDBPageCheck(file, pageLength: pageLength, pages: UInt64(pages), stored: UInt64(stored))
         do throws(LMDBError) {
@@ -89,7 +92,8 @@ final class LMDBPageCheck {
         for page in 0..<LMDBPageCheck.metaPageCount { try markVisited(page) }
         // Commits alternate between the two meta pages.
         let root = try read(commit % LMDBPageCheck.metaPageCount, level: 0).bytes
-        // After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map.
+        // The trees follow the page header and 24 bytes: u32 magic number, u32 version, u64 address, u64 length of the
+        // map.
         let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
         let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
         // The last page number and the commit number follow the trees. LMDB selects the meta page with the higher

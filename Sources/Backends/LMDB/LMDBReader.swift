@@ -6,9 +6,11 @@ import Synchronization
 /// A read transaction that is kept open after a read, so that further reads can use the same snapshot until the next
 /// commit. Renewing the transaction would cost as much as a short lookup.
 ///
-/// An open transaction keeps pages from being reused, so the writer ends idle read transactions before it begins. A
-/// thread that has held the locks of all readers simultaneously knows that no read transaction is left.
+/// An open transaction keeps pages from being reused, so the writer ends idle read transactions before it begins. To
+/// ensure that no read transaction is left, a thread must hold the locks of all readers simultaneously.
 struct LMDBReader: ~Copyable, Sendable {
+    /// The state of the read transaction.
+    ///
     /// `@unchecked Sendable`: the handle and its LMDB transaction are used only while the enclosing `Mutex` is locked.
     /// `MDB_NOTLS` lets any thread use them.
     struct Transaction: @unchecked Sendable {
@@ -24,7 +26,8 @@ struct LMDBReader: ~Copyable, Sendable {
 }
 
 extension LMDBReader.Transaction {
-    /// The transaction, if it is open and sees the state after exactly this number of commits.
+    /// Returns the transaction's handle if it is open and its snapshot was taken after exactly `commits` commits, and
+    /// otherwise `nil`.
     @inline(__always)
     func current(after commits: UInt64) -> OpaquePointer? {
         isOpen && self.commits == commits ? handle : nil
@@ -46,7 +49,8 @@ extension LMDBReader.Transaction {
         return new
     }
 
-    /// Records which state the open transaction sees, so that it can be reused.
+    /// Records that the open transaction's snapshot was taken after `commits` commits, so that reads can reuse it until
+    /// the next commit.
     mutating func keep(after commits: UInt64) { self.commits = commits }
 
     /// Releases the snapshot, so that its pages can be reused.

@@ -16,8 +16,8 @@ struct LMDBWriter {
         cursor = try LMDBCursor(transaction, database)
     }
 
-    /// Applies the operations. After an unreadable block the cursor is left open, because no part of the transaction
-    /// may be touched again.
+    /// Applies the operations. If an unreadable page interrupts an operation, the cursor is left open, because no part
+    /// of the transaction may be touched again.
     static func apply(
         _ batch: [StorageOperation], in transaction: OpaquePointer, _ database: MDB_dbi
     ) throws(LMDBError) {

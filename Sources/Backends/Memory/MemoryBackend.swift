@@ -1,11 +1,12 @@
 public import KVProtocols
 import Synchronization
 
-/// The reference backend: sorted keys and a dictionary per partition, which are lost when the process exits. It is for
-/// tests and experiments. A replicated node rejects it unless configured to accept it.
+/// The reference backend, which keeps a sorted key array and a dictionary per partition. All data is lost when the
+/// process exits. It is for tests and experiments, and a replicated node rejects it unless configured to accept it.
 ///
 /// One lock guards everything. A whole batch is applied under that lock, so a reader sees all of it or none. `read` is
-/// O(key length). For each inserted or purged key, `apply` moves up to 8 bytes per key in the partition.
+/// O(key length). Inserting or purging a key shifts the key array, which moves up to 8 bytes for each key in the
+/// partition.
 public final class MemoryBackend: StorageBackend {
     /// The entry for the registry: type `memory`, no options.
     public static let factory = BackendFactory(

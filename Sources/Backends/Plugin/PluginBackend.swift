@@ -39,8 +39,8 @@ public final class PluginBackend: StorageBackend {
         adapter = RecordAdapter(store, library.capabilities, context, violation: store.violation)
     }
 
-    /// The marker for this plugin's data directories: `plugin:` followed by the plugin's own name, so that one plugin
-    /// never opens the directory of another. Loads the library.
+    /// The backend type that is recorded in this plugin's data directories: `plugin:` followed by the plugin's own
+    /// name, so that one plugin never opens the directory of another. Loads the library.
     public static func directoryType(_ context: BackendContext) throws(StorageError) -> String {
         "plugin:\(try library(context).type)"
     }

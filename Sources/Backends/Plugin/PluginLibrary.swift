@@ -7,7 +7,7 @@ import KVProtocols
 struct PluginLibrary: Sendable {
     /// The library's path or name, as configured.
     let name: String
-    /// The plugin's own name, 1 to 32 bytes of `a-z0-9_`.
+    /// The backend type that the plugin declares, 1 to 32 bytes of `a-z0-9_`.
     let type: String
     let capabilities: BackendCapabilities
     let functions: Functions
@@ -95,7 +95,8 @@ struct PluginLibrary: Sendable {
         self.capabilities = capabilities
     }
 
-    /// The lowest value limit that a plugin may have: 1 MiB, which every cluster may store, plus space for the header.
+    /// The lowest `maximum_value_length` that a plugin may declare: 1 MiB, because any cluster may store values of that
+    /// size, plus space for the record header.
     private static let minimumValueLimit = UInt64(1 << 20 + 64)
 
     private static func load(_ name: String) throws(StorageError) -> UnsafeMutableRawPointer {
@@ -144,7 +145,7 @@ struct PluginLibrary: Sendable {
         guard size >= sizeOfVersion1 else {
             throw unusable(name, "its table has \(size) bytes, but ABI version \(host) requires \(sizeOfVersion1)")
         }
-        // Fields that were added since the library was built are zero.
+        // If the library's table is shorter, the fields that were added to the interface later remain zero.
         var table = kv_backend_table()
         withUnsafeMutableBytes(of: &table) { target in
             target.copyMemory(from: UnsafeRawBufferPointer(start: raw, count: min(size, target.count)))

@@ -5,6 +5,7 @@ import KVProtocols
 enum PluginOptions {
     typealias Entry = @convention(c) () -> UnsafePointer<kv_option_declaration>?
 
+    /// Calls the library's function, and converts the declarations that it returns.
     /// - Returns: `nil` if the library returns no list.
     /// - Throws: `.unsupported` if a declaration is malformed, or there are more than `KV_MAXIMUM_OPTIONS`.
     static func read(_ entry: Entry) throws(StorageError) -> [OptionDeclaration]? {

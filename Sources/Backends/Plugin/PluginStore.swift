@@ -2,8 +2,8 @@ import CPlugin
 import KVByteStore
 import KVProtocols
 
-/// A plugin's open store, which converts calls and results to and from the C interface. `RecordAdapter` decides when a
-/// call may be made.
+/// A plugin's open store, which converts calls and results to and from the C interface. It does not check whether the
+/// store is closed or poisoned; its caller, `RecordAdapter`, does.
 ///
 /// `@unchecked Sendable`: `handle` never changes, and `kv_backend.h` requires the library to allow concurrent calls.
 final class PluginStore: RawStore, @unchecked Sendable {
@@ -114,8 +114,8 @@ extension RawMapID {
 }
 
 extension kv_span {
-    /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. No stored key or
-    /// value is empty.
+    /// The span's bytes. An invalid span is treated as empty, so that its pointer is not dereferenced. This is
+    /// unambiguous, because no stored key or value is empty.
     fileprivate var buffer: UnsafeRawBufferPointer {
         let isValid = bytes != nil && 0...Int(Int32.max) ~= count
         return UnsafeRawBufferPointer(start: bytes, count: isValid ? count : 0)

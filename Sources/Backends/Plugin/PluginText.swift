@@ -1,7 +1,8 @@
 import CPlugin
 import KVProtocols
 
-/// Reads strings from a plugin. They never exceed their buffer, but may lack a NUL, and have no known encoding.
+/// Reads strings from a plugin without reading past their buffers. Such a string may lack a terminating NUL, and has no
+/// known encoding.
 enum PluginText {
     /// The string at `pointer`, if it has a terminating NUL after at most `longest` bytes.
     static func bounded(_ pointer: UnsafePointer<CChar>?, _ longest: Int) -> String? {

@@ -5,7 +5,8 @@ public import KVProtocols
 public enum RocksDBPlugin {
     /// The backend type in the configuration file, and the name in the library's table.
     public static let type = "rocksdb"
-    /// The marker of RocksDB data directories. Loading the same library with the type `plugin` writes the same marker.
+    /// The backend type that is recorded in the `FolderMarker` of a RocksDB data directory. Loading the same library
+    /// with the type `plugin` writes the same marker.
     public static let marker = "plugin:rocksdb"
 
     private static let fileName = "libkv_rocksdb.so"
@@ -34,7 +35,8 @@ public enum RocksDBPlugin {
             "/" + (parts.dropLast(levels) + [name[...]]).joined(separator: "/")
         }
         var own: [String] = []
-        // For a binary in any other location, such as /tmp/x/kv, these directories could belong to another user.
+        // Only these two layouts are trusted. For a binary in any other location, such as /tmp/x/kv, the directories
+        // relative to it could belong to another user.
         if parts.dropLast().last == "bin" { own.append(above(2, "lib/kvstore")) }
         if parts.dropLast(3).last == ".build" { own.append(above(3, "plugins")) }
         return own + ["/usr/local/lib/kvstore", "/usr/lib/kvstore"].filter { !own.contains($0) }

@@ -11,14 +11,15 @@ import KVLMDBBackend
 import KVSQLiteBackend
 #endif
 
-/// The built-in backends. Other backends are loaded from a shared library by `plugin`, or are in the list that an
-/// embedding program passes to `open`.
+/// The built-in backends. Other backends are either loaded from a shared library by the `plugin` backend, or are in a
+/// list of factories that an embedding program passes to `open`.
 ///
-/// The factories in this list (except `memory`) write a small file, `.backend-type`, into the data directory. They
+/// The built-in factories (except `memory`) write a small marker file, `.backend-type`, into the data directory. They
 /// reject a directory that holds another backend's data or was created for a different number of partitions; see
 /// `FolderMarker`.
 public enum BackendRegistry {
-    /// Every backend type, in the order of `kv backend list`. `rocksdb` also needs its library; see `isInstalled`.
+    /// The factories of all built-in backends, in the order of `kv backend list`. `rocksdb` also needs its library; see
+    /// `isInstalled`.
     public static let standard: [BackendFactory] = {
         var list = [MemoryBackend.factory, FolderMarker.guarding(FileBackend.factory)]
         #if SQLite
@@ -46,8 +47,8 @@ public enum BackendRegistry {
         return factory.loadsLibrary || (try? factory.describe([:])) != nil
     }
 
-    /// The type that opens a directory with this `FolderMarker` and needs no `library` setting; `nil` for the marker of
-    /// any plugin but RocksDB.
+    /// Returns the backend type to configure for a directory with this `FolderMarker`. Returns `nil` if the marker
+    /// belongs to a plugin other than RocksDB, because such a directory also needs a `library` setting.
     public static func type(forMarker marker: String) -> String? {
         if marker == RocksDBPlugin.marker { return RocksDBPlugin.type }
         return marker.hasPrefix("plugin:") ? nil : marker
@@ -62,7 +63,7 @@ public enum BackendRegistry {
         return try PluginBackend.directoryType(BackendContext(path: "", partitions: 1, options: options))
     }
 
-    /// The files of the backend with this `FolderMarker`.
+    /// Describes which files in a data directory belong to the backend with this `FolderMarker`.
     package static func files(marker: String, in list: [BackendFactory] = standard) -> BackendFiles {
         list.first { $0.type == type(forMarker: marker) }?.files ?? .unknown
     }
@@ -113,7 +114,8 @@ public enum BackendRegistry {
         _ backend: any StorageBackend, _ context: BackendContext
     ) throws(StorageError) -> any StorageBackend {
         do throws(StorageError) {
-            // A newer build of a plugin may have a higher limit than the build under which the values were split.
+            // A store that already has split values needs the wrapper even if the backend's limit is now high enough,
+            // as it may be in a newer build of a plugin.
             let hasSplitValues = try FolderMarker.hasSplitValues(context.path)
             guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
                 return backend

@@ -9,19 +9,19 @@ import KVSystem
 public enum FolderMarker {
     static let fileName = ".backend-type"
     private static let format = 1
-    /// The marker format for a store that contains split values. A release before 0.4.0 would return their stubs to
-    /// clients, so it must reject the directory.
+    /// The marker format for a store in which `SplittingBackend` has split long values into parts. A release before
+    /// 0.4.0 would return the stubs that replace such values to clients, so it must reject the directory.
     private static let splitFormat = 2
 
     /// Wraps `factory`, so that `open` first checks the directory's marker, or writes one if it is missing.
     ///
     /// A marker in an otherwise empty directory (ignoring entries that start with `.kv`) is stale and is replaced.
     /// `open` can additionally throw `.foreign` for a directory of another backend, another number of partitions or a
-    /// newer version, and `.readOnly`, `.full` or `.io` if the marker can't be read or written.
+    /// newer release, and `.readOnly`, `.full` or `.io` if the marker can't be read or written.
     /// - Parameters:
     ///   - factory: the factory to wrap.
-    ///   - type: returns the name for the marker (one word), if that depends on the context. By default, the factory's
-    ///     type.
+    ///   - type: returns the backend type to record in the marker (one word), if the type depends on the context. By
+    ///     default, the factory's type is recorded.
     public static func guarding(
         _ factory: BackendFactory, type: (@Sendable (BackendContext) throws(StorageError) -> String)? = nil
     ) -> BackendFactory {
@@ -121,7 +121,7 @@ public enum FolderMarker {
         return (found, String(type), partitions)
     }
 
-    /// Whether the directory holds nothing but the marker and the node's own files.
+    /// Whether the directory holds no backend data: nothing but the marker, `lost+found`, and the node's `.kv` entries.
     /// - Throws: if the directory can't be listed, because its content is then unknown.
     private static func isEmpty(_ directory: String) throws(StorageError) -> Bool {
         guard let stream = opendir(directory) else { throw failure("cannot list the directory", directory) }

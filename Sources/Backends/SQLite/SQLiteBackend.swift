@@ -33,7 +33,8 @@ public final class SQLiteBackend: StorageBackend {
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
     static let pageBytes = 16 << 20
 
-    /// The largest store, in bytes, that is migrated in place. The migration blocks writes for a fraction of a second.
+    /// The maximum size, in bytes, of a store that is migrated to a newer format in place. The migration blocks writes
+    /// for a fraction of a second.
     private static let maximumMigrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
@@ -44,9 +45,10 @@ public final class SQLiteBackend: StorageBackend {
     private let writer: Mutex<SQLiteWriter?>
     private let readers: [SQLiteReader]
     private let isPoisoned = Atomic<Bool>(false)
-    /// A copy of `SQLiteWriter.isLogPinned`, updated after each batch.
+    /// Whether a reader's open transaction keeps the write-ahead log from being restarted. A copy of
+    /// `SQLiteWriter.isLogPinned`, updated after each batch.
     let isLogPinned = Atomic<Bool>(false)
-    /// Whether the cluster level permits a newer format than the store has.
+    /// Whether the cluster version permits a newer format than the store has.
     private let isFormatOutdated: Atomic<Bool>
     private let advice = SQLiteMigrationAdvice()
 
@@ -88,7 +90,8 @@ public final class SQLiteBackend: StorageBackend {
 
     // MARK: Queries
 
-    /// A number that differs between most threads. Thread descriptors are at least a page apart.
+    /// A hash of the current thread's ID, which differs between most threads. It ignores the low 12 bits, because
+    /// thread descriptors are at least a page apart.
     private static var threadHash: Int {
         Int(truncatingIfNeeded: (pthread_self() >> 12) &* 0x9E37_79B9 >> 16) & Int.max
     }
@@ -173,10 +176,12 @@ public final class SQLiteBackend: StorageBackend {
         isLogPinned.store(writer.isLogPinned, ordering: .relaxed)
     }
 
-    /// Checkpoints the log outside a batch, because no further batch may come. There are two reasons to do so. A reader
-    /// that kept the log from restarting may have finished. Or the disk has less free space than the log occupies: the
-    /// log keeps the space that it once needed, up to `journal_size_limit`, so it is truncated to release that space
-    /// for values.
+    /// Checkpoints the log between batches, because no further batch may come to trigger a checkpoint. This is needed
+    /// in two cases:
+    ///
+    /// - A reader kept the log from restarting, and may have finished since.
+    /// - The disk has less free space than the log occupies. The log keeps the space that it once needed, up to
+    ///   `journal_size_limit`, so it is truncated to release that space for values.
     func checkpointIfNeeded() throws(StorageError) {
         let isLowOnSpace = try SQLiteFiles.size(of: "\(file)-wal") > SQLiteFiles.free(at: path)
         guard isLowOnSpace || isLogPinned.load(ordering: .relaxed) else { return }
@@ -189,7 +194,7 @@ public final class SQLiteBackend: StorageBackend {
     }
 
     private func poison(_ what: String, _ error: SQLiteError) -> StorageError {
-        // No sync has failed, so intact records stay readable.
+        // Corruption does not poison the backend: no sync has failed, so intact records stay readable.
         if error.isCorruption { return error.storageError(what, path: file) }
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
@@ -210,8 +215,8 @@ public final class SQLiteBackend: StorageBackend {
 
     /// Waits for running calls, then checkpoints the log into the database and closes.
     public func close() throws(StorageError) {
-        // Readers are closed first, because the last connection to close runs the final checkpoint, which must be the
-        // writer's.
+        // Readers are closed first, because the last connection to close runs the final checkpoint, and only the write
+        // connection can do that.
         for reader in readers { reader.close() }
         writer.withLock { writer in
             writer?.connection.close()
@@ -229,16 +234,17 @@ public final class SQLiteBackend: StorageBackend {
 }
 
 extension SQLiteBackend: UpgradableBackend {
-    /// See `UpgradableBackend.permitFormats`. Reads continue during the migration. If the disk has no space for the
-    /// copy, the migration is skipped, as it is for a large store, because an error would block the deletions that free
-    /// space.
+    /// See `UpgradableBackend.permitFormats`. Migrates a small store in place by copying its table, while reads
+    /// continue. The migration is skipped if the store is large. It is also skipped if the disk has no space for the
+    /// copy, because an error would block the deletions that free space.
     package func permitFormats(of level: Int) throws(StorageError) {
         try checkPoison()
         try withWriter { writer throws(StorageError) in
             let format = SQLiteFormat(level: level)
             guard writer.connection.format.rawValue < format.rawValue else { return }
             isFormatOutdated.store(true, ordering: .relaxed)
-            // The copy is written to the log, and from there to the database.
+            // The migration needs extra space, because the copy of the table is written to the log and then to the
+            // database.
             let bytes = try usedBytes()
             guard bytes <= SQLiteBackend.maximumMigrationBytes, try SQLiteFiles.free(at: path) >= 3 * bytes else {
                 return

@@ -21,8 +21,8 @@ final class SQLiteConnection: @unchecked Sendable {
     private let methods: UnsafeMutableRawPointer?
     /// The cached statements, indexed by the query's raw value and prepared on first use.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
-    /// The format, which selects the SQL of the statements. The statements for `.keyTree` are valid in both formats, so
-    /// a reader may lag behind a migration.
+    /// The database's format, which selects the SQL of the statements. The statements for `.keyTree` are valid in both
+    /// formats, so a read connection may keep using them for a while after a migration.
     var format = SQLiteFormat.keyTree {
         didSet {
             for statement in statements { statement?.finalize() }

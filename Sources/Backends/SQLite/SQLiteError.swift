@@ -13,7 +13,7 @@ struct SQLiteError: Error {
 
     init(code: Int32, connection: OpaquePointer?) {
         self.code = code
-        // SQLite keeps the number of the last system error even after another kind of error.
+        // SQLite keeps the last `errno` even after an error of another kind, so use it only for I/O errors.
         let isSystemError = [SQLITE_IOERR, SQLITE_CANTOPEN].contains(code & 0xFF)
         let logErrno = connection.map { code == SQLiteError.failedWrite ? kv_log_errno($0) : 0 } ?? 0
         systemErrno = connection.map { logErrno == 0 && isSystemError ? sqlite3_system_errno($0) : logErrno } ?? 0
@@ -49,8 +49,8 @@ struct SQLiteError: Error {
     /// Whether another program's transaction blocked the call, which is temporary.
     var isBusy: Bool { primaryCode == SQLITE_BUSY || primaryCode == SQLITE_LOCKED }
 
-    /// Whether only a corrupt file explains the error. The backend's statements are constant and respect the schema's
-    /// constraints, so they fail like this only if the stored schema or a row has changed.
+    /// Whether the error indicates a corrupt file. The backend's statements are constant and respect the schema's
+    /// constraints, so a schema or constraint error means that the stored schema or a row has changed.
     var isCorruption: Bool {
         let (notNull, primaryKey) = (SQLITE_CONSTRAINT | 5 << 8, SQLITE_CONSTRAINT | 6 << 8)
         if primaryCode == SQLITE_CORRUPT || code == notNull || code == primaryKey { return true }

@@ -3,10 +3,10 @@ import KVProtocols
 
 import Glibc
 
-/// The backend's own operations on SQLite's files.
+/// File operations that the backend performs directly on SQLite's files, without going through SQLite.
 enum SQLiteFiles {
-    /// Creates the database file with mode 0600, because SQLite would make it world-readable. Its side files inherit
-    /// the mode.
+    /// Creates the database file with mode 0600, because SQLite would make it world-readable. SQLite's `-wal` and
+    /// `-shm` files inherit the mode.
     static func create(_ file: String) throws(StorageError) {
         let descriptor = open(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor < 0 else {

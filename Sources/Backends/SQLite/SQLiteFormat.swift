@@ -10,7 +10,7 @@ enum SQLiteFormat: Int64 {
     /// Rows are stored by rowid and found through an index, so the search for a key reads no values.
     case rowids = 2
 
-    /// The best format that releases of this `ClusterLevel` can read.
+    /// Selects the best format that every release at this cluster version (`ClusterLevel`) can read.
     init(level: Int) { self = level >= ClusterLevel.sqliteRowids ? .rowids : .keyTree }
 
     /// SQLite's name for the tree that orders the keys, in both formats.
@@ -37,8 +37,9 @@ enum SQLiteFormat: Int64 {
         """
     }
 
-    /// The SQL that moves the records of another format into this one, unchanged. It must run in a transaction. With
-    /// `legacy_alter_table`, views that a user added keep pointing at `records` after the rename.
+    /// The SQL that moves the records, unchanged, from a table in another format to a table in this format. It must run
+    /// in a transaction. With `legacy_alter_table`, views that a user added keep pointing at `records` after the
+    /// rename.
     var migrationSQL: String {
         """
         PRAGMA legacy_alter_table = 1;

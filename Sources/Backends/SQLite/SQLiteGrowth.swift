@@ -10,7 +10,7 @@ struct SQLiteGrowth {
     private var committedPages: Int64?
     private var pendingPages: Int64?
 
-    /// Call at the start of a transaction.
+    /// Reads the size of the database, unless it is already cached. Call at the start of a transaction.
     mutating func begin(on connection: SQLiteConnection) throws(SQLiteError) {
         if committedPages == nil { committedPages = try connection.integer("PRAGMA page_count") }
     }
@@ -20,14 +20,15 @@ struct SQLiteGrowth {
         let pages: Int64 = try connection.integer("PRAGMA page_count")
         pendingPages = pages
         guard pages > committedPages ?? 0 else { return }
-        // The log is flushed first, so that if the transaction then fails, deletes can use the log's space.
+        // Write the transaction's pages to the log first. If the allocation then fails, deletes can use the space that
+        // the log has gained.
         let flushed: Int32 = sqlite3_db_cacheflush(connection.handle)
         guard flushed == SQLITE_OK else {
             var error: SQLiteError = SQLiteError(code: flushed, connection: connection.handle)
             error.message = String(cString: sqlite3_errstr(flushed))
             throw error
         }
-        // SQLite ignores the hint unless a chunk size is set.
+        // SQLite ignores `SQLITE_FCNTL_SIZE_HINT` unless a chunk size is set.
         var pageBytes: Int32 = Int32(clamping: try connection.integer("PRAGMA page_size"))
         var bytes: Int64 = pages * Int64(pageBytes)
         sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_CHUNK_SIZE, &pageBytes)

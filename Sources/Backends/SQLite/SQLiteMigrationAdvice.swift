@@ -4,9 +4,9 @@ import Synchronization
 
 /// Estimates whether a store in the `.keyTree` format has enough long rows to benefit from a migration to `.rowids`.
 final class SQLiteMigrationAdvice: Sendable {
-    /// The query that samples the first rows, and returns the percentage of their bytes that belongs to rows that
-    /// overflow their page. Keys are hashed into partitions, so these rows are a fair sample. `length` does not load a
-    /// value.
+    /// The query that samples the first rows, and returns the percentage of the sampled bytes that is in rows that
+    /// overflow their page. Keys are hashed into partitions, so the first rows are a fair sample. `length` does not
+    /// load a value.
     static let overflowQuery = """
         SELECT 100 * total(CASE WHEN bytes > 1000 THEN max(bytes, 4096) END) / total(bytes) FROM (
             SELECT 20 + length(key) + ifnull(length(value), 0) AS bytes FROM records LIMIT 4096)

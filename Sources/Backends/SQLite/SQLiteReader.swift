@@ -3,7 +3,7 @@ import Synchronization
 
 /// A read connection with the lock that guards it.
 final class SQLiteReader: Sendable {
-    /// `nil` before opening and once closed.
+    /// The connection, or `nil` before opening and after closing.
     let connection = Mutex<SQLiteConnection?>(nil)
 
     func open(_ file: String, format: SQLiteFormat) throws(SQLiteError) {

@@ -12,7 +12,7 @@ enum SQLiteSchema {
     /// The application ID, "kvst" in ASCII, by which `file` and other programs recognise the database.
     private static let applicationID: Int64 = 0x6B76_7374
 
-    /// All tables except `records`, which `SQLiteFormat` defines.
+    /// The SQL that creates all tables except `records`, which `SQLiteFormat` defines.
     private static let tables = """
         CREATE TABLE metadata (
             partition INTEGER NOT NULL, -- -1: of the node
@@ -31,10 +31,14 @@ enum SQLiteSchema {
     /// - Throws: `.foreign` if the database belongs to another application or has a newer format.
     static func prepare(_ connection: SQLiteConnection, new: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
-            // FULL syncs the log at every commit. `SQLiteWriter` runs the checkpoints itself, so that it sees their
-            // errors. Its WAL hook replaces SQLite's own, and setting `wal_autocheckpoint`, even to 0, would remove the
-            // writer's hook. `secure_delete` is set because Debian's library overwrites deleted content by default, so
-            // each deletion would write as many bytes as the value has, and use up the remaining space on a full disk.
+            // `synchronous = FULL` syncs the log at every commit.
+            //
+            // `wal_autocheckpoint` must not be set, even to 0, because that would remove the WAL hook of
+            // `SQLiteWriter`. The writer replaces SQLite's hook and runs the checkpoints itself, so that it sees their
+            // errors.
+            //
+            // `secure_delete` is set because Debian's library overwrites deleted content by default. Each deletion
+            // would then write as many bytes as the value has, and use up the remaining space on a full disk.
             try connection.execute(
                 """
                 PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
@@ -44,7 +48,8 @@ enum SQLiteSchema {
             if try connection.integer("SELECT COUNT(*) FROM sqlite_schema") == 0 {
                 try connection.execute("BEGIN IMMEDIATE; \(new.creationSQL) \(tables) COMMIT;")
             }
-            // The log or its index may be open for reading only, which only a write reveals.
+            // Run an empty write transaction, which is the only way to detect that the log or its index was opened
+            // read-only.
             try connection.execute("BEGIN IMMEDIATE; COMMIT;")
         } catch {
             throw error.storageError("cannot open the database", path: path)
@@ -80,7 +85,8 @@ enum SQLiteSchema {
     enum Query: Int, CaseIterable {
         case begin, commit, rollBack
         case read, readVersion, metadata, count, freePages, pages, pageSize, overflowPercent
-        /// Columns 0 to 4 are the header, 5 is the tombstone flag, 6 is the key, and 7 is the value if requested.
+        /// Scans. In their results, columns 0 to 4 are the header, 5 is the tombstone flag, 6 is the key, and 7 is the
+        /// value if requested.
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
         /// Stores a record, and calls `SQLiteWriter.replacedFunction` if the key already had a record.
         case put
@@ -100,11 +106,12 @@ enum SQLiteSchema {
             (format == .rowids ? crossChecked : nil) ?? text
         }
 
-        /// The SQL for the `.rowids` format, if it differs. A corrupt index entry can lead to the row of another key. A
-        /// value's checksum would reveal that, but these statements verify no checksum, so they compare the row's key
-        /// with the index entry's key.
+        /// The SQL for the `.rowids` format, or `nil` if the query is the same in both formats. In `.rowids`, a corrupt
+        /// index entry can lead to the row of another key. A query that verifies the value's checksum would detect
+        /// that. The queries here verify no checksum, so they compare the row's key with the index entry's key instead.
         private var crossChecked: String? {
-            // The node number -1 makes the header invalid, and a NULL checksum violates its constraint.
+            // If the keys differ, a read gets the node number -1, which makes the header invalid, and a write stores a
+            // NULL checksum, which violates a constraint.
             let header = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
             let rows = """
                 FROM records AS i INDEXED BY \(SQLiteFormat.keyIndex) LEFT JOIN records AS r NOT INDEXED

@@ -4,7 +4,7 @@ import KVProtocols
 
 /// A prepared statement. Parameters are numbered from 1, columns from 0, as in SQLite.
 ///
-/// A plain value of two pointers, valid while its connection is open.
+/// The struct only holds two pointers, and is valid while its connection is open.
 struct SQLiteStatement {
     /// Makes SQLite copy the bytes (`SQLITE_TRANSIENT`, a cast that Swift can't import).
     private static let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
@@ -40,7 +40,7 @@ struct SQLiteStatement {
         try check(code)
     }
 
-    /// `nil` binds NULL.
+    /// Binds a copy of `blob`, or NULL if `blob` is `nil`.
     func bind(_ parameter: Int32, blob: [UInt8]?) throws(SQLiteError) {
         guard let blob else { return try check(sqlite3_bind_null(handle, parameter)) }
         guard !blob.isEmpty else { return try check(sqlite3_bind_zeroblob(handle, parameter, 0)) }
@@ -111,7 +111,8 @@ struct SQLiteStatement {
         return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(handle, column)))
     }
 
-    /// Ends the run and releases the bound values. Errors of the run were reported by `step`.
+    /// Resets the statement for its next execution, and releases the bound values. Ignores errors, because `step` has
+    /// already reported them.
     func reset() {
         sqlite3_reset(handle)
         sqlite3_clear_bindings(handle)

@@ -2,10 +2,11 @@
 import CSQLite
 import KVProtocols
 
-/// Checks that run before a database is used. SQLite itself would continue with the remains of a corrupt database.
+/// Integrity checks that run before a database is used, because SQLite itself would silently use whatever remains of a
+/// corrupt database.
 extension SQLiteWriter {
-    /// A database with more pages than this (1 GiB) is not checked, because startup must not have to read all of a
-    /// large file.
+    /// The maximum number of pages (1 GiB) in a database that is checked. A larger database is not checked, so that
+    /// startup does not have to read all of it.
     private static let maximumCheckedPages = 1 << 18
 
     /// Checks that the database was not truncated. SQLite detects only whole missing pages, and reads a missing part of
@@ -29,7 +30,7 @@ extension SQLiteWriter {
             guard try connection.integer("PRAGMA page_count") <= SQLiteWriter.maximumCheckedPages else { return }
             found = try firstInconsistency()
         } catch {
-            // A block that can't be read is reported when it is needed.
+            // Ignore an unreadable block here. The error is reported when a read needs that block.
             guard error.primaryCode != SQLITE_IOERR else { return }
             throw error.storageError("cannot check the database", path: file)
         }
@@ -42,18 +43,19 @@ extension SQLiteWriter {
             """, cause: found, path: file)
     }
 
-    /// Whether a finding of `quick_check` describes an unreadable block, which SQLite reports as a finding instead of
-    /// an error. Such a block causes no silent loss: reads that need it fail, and the other records can still be
-    /// served.
+    /// Whether a message from `quick_check` describes an unreadable block, which SQLite reports in the check's output
+    /// instead of as an error. Such a block causes no silent loss: reads that need it fail, and the other records can
+    /// still be served.
     static func isReadFailure(_ finding: String) -> Bool {
-        // `SQLITE_IOERR_READ` and `SQLITE_IOERR_CORRUPTFS`. Findings for overflow and free list pages have no code.
+        // The codes are `SQLITE_IOERR_READ` and `SQLITE_IOERR_CORRUPTFS`. Messages about overflow and free list pages
+        // have no code.
         ["error code=266", "error code=8458", "failed to get page"].contains { finding.firstRange(of: $0) != nil }
     }
 
     /// Describes the first inconsistency in the pages or in the tree of records; `nil` if there is none.
     private func firstInconsistency() throws(SQLiteError) -> String? {
         let pages = try connection.text("PRAGMA quick_check(1)") ?? ""
-        // Other findings are about single records, which have checksums of their own.
+        // Messages about pages start with "***". The others are about single records, which have their own checksums.
         if pages.hasPrefix("***") {
             let finding = String(pages.split(separator: "\n").last ?? "")
             return SQLiteWriter.isReadFailure(finding) ? nil : finding
@@ -83,9 +85,9 @@ extension SQLiteWriter {
         return nil
     }
 
-    /// Compares the index with the table, and describes a mismatch. `quick_check` omits this, and a row that the index
-    /// lacks would be silently absent. Index and table are each read in their own order, which is much cheaper than a
-    /// lookup for every row.
+    /// Compares the index with the table, and describes a mismatch, if any. `quick_check` omits this comparison, and a
+    /// row that the index lacks would be silently absent. The index and the table are each read sequentially, which is
+    /// much cheaper than a lookup for every row.
     private func indexMismatch() throws(SQLiteError) -> String? {
         guard connection.format == .rowids else { return nil }
         let index = try digest(of: "records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
@@ -102,7 +104,8 @@ extension SQLiteWriter {
             crc.update(rows.unsigned(0))
             crc.update(rows.unsigned(1))
             crc.update(rows.borrowedBytes(2))
-            // A CRC is linear: without the square, two entries that swapped their rowids could cancel out.
+            // Square each CRC, because a CRC is linear: in a plain sum, two entries that swapped their rowids could
+            // cancel out.
             let term = UInt64(crc.value) + 1
             sum &+= term &* term
         }

@@ -3,6 +3,7 @@ import CSQLite
 import KVProtocols
 
 extension SQLiteWriter {
+    /// Applies one operation within the open transaction.
     /// - Returns: the change in the number of records.
     @inline(never)
     func apply(_ operation: StorageOperation) throws(SQLiteError) -> Int64 {
@@ -27,9 +28,11 @@ extension SQLiteWriter {
         }
     }
 
-    /// Stores a record, and returns the change in the number of records. Inserts mostly follow inserts, and overwrites
-    /// follow overwrites, so the previous put determines which statement is tried first. An update is cheaper for an
-    /// existing key. The upsert works in both cases, and reports whether it replaced a record.
+    /// Stores a record, and returns the change in the number of records.
+    ///
+    /// A plain update is cheaper, but works only for an existing key. The upsert works for any key, and reports whether
+    /// it replaced a record. Inserts mostly follow inserts, and overwrites follow overwrites, so the update is tried
+    /// first only if the previous put replaced a record.
     private func put(_ partition: PartitionID, _ key: Key, _ record: Record) throws(SQLiteError) -> Int64 {
         if lastPutReplaced {
             try run(connection.statement(.update), partition, key, record)

@@ -5,6 +5,9 @@ import KVProtocols
 /// The only connection that writes and checkpoints. Two such connections running concurrently could trigger SQLite's
 /// WAL-reset bug, which is fixed only in 3.51.3 and later.
 ///
+/// Here, "the log" is SQLite's write-ahead log. The log *restarts* when a checkpoint has copied all of it and no reader
+/// needs it, so that the next transaction overwrites it from the beginning.
+///
 /// `@unchecked Sendable`: the writer is held in a `Mutex` and is used only while that lock is held. SQLite calls the
 /// hook that writes `logPages` within a commit, and the function that writes `replacementCount` within a statement, so
 /// both run under the same lock.
@@ -14,7 +17,8 @@ final class SQLiteWriter: @unchecked Sendable {
     /// The log length, in pages, at which a checkpoint also waits for readers, so that the log restarts instead of
     /// growing.
     private let restartPages: Int32
-    /// How long a batch waits for another program's transaction, in milliseconds. The caller then retries.
+    /// How long a batch waits for another program's transaction, in milliseconds. After that, the batch fails and the
+    /// caller retries.
     private static let busyTimeout: Int32 = 250
 
     let connection: SQLiteConnection
@@ -27,12 +31,11 @@ final class SQLiteWriter: @unchecked Sendable {
     /// Whether another program has been reading for so long that the log can't restart.
     var isLogPinned: Bool { nextRestartPages > restartPages }
 
-    /// The name of an SQL function that returns its argument and counts its calls. The count reveals, within the same
-    /// statement, that a put replaced a record, which SQLite itself doesn't report. Only the write connection defines
-    /// the function.
+    /// The name of an SQL function that returns its argument and counts its calls. The upsert calls it only when it
+    /// replaces a record, which SQLite itself doesn't report, so no second statement is needed to find out. Only the
+    /// write connection defines the function.
     static let replacedFunction = "kv_replaced"
-    /// Whether the last put replaced a record. This is derived from `replacementCount`, which counts SQLite's calls of
-    /// `replacedFunction` within a statement.
+    /// Whether the last put replaced a record.
     var lastPutReplaced = false
     let replacementCount = UnsafeMutablePointer<Int64>.allocate(capacity: 1)
 
@@ -137,9 +140,10 @@ final class SQLiteWriter: @unchecked Sendable {
             growth.commit()
         } catch {
             try rollBack(after: error)
-            // A full disk fails the commit before the commit mark is written, and a failed sync reports a different
-            // code. The only exception is a lack of space for the WAL index, which is detected after the mark is
-            // written. A crash may then restore the batch, which leads to the same state as retrying the batch.
+            // A full disk fails the commit before the log's commit record is written, and a failed sync reports a
+            // different code. The only exception is a lack of space for the WAL index, which is detected after the
+            // commit record is written. Recovery after a crash may then restore the batch, which leads to the same
+            // state as retrying the batch.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }
@@ -190,7 +194,8 @@ final class SQLiteWriter: @unchecked Sendable {
         return false
     }
 
-    /// Checkpoints the whole log into the database and truncates the log, before anything is read.
+    /// Makes the transactions in an earlier process's log durable. Checkpoints the entire log into the database and
+    /// truncates the log. Must run before anything is read.
     ///
     /// A process that exited before its log was synced, or because the sync failed, leaves transactions that are
     /// visible but may not be on disk. Later transactions would be appended after them, and a power failure would lose

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The keys of the parts that a store may contain, so that a write finds the parts that it replaces without a backend
-/// lookup.
+/// An in-memory index of the parts into which `SplittingBackend` has split long values. It lets a write find the parts
+/// that it replaces without a backend lookup. After a failed batch, it may also list parts that do not exist.
 struct PartIndex {
     private var parts: [PartitionID: [UInt64: Set<Key>]] = [:]
     private(set) var count = 0

@@ -2,10 +2,11 @@ import KVProtocols
 
 /// How a long value is stored as several records (*parts*) of its partition.
 ///
-/// The key's own record holds a *stub*: the store's secret, the original record's checksum and the number of parts, in
-/// 24 little-endian bytes. A part's key is `~~SECRET/OWNER/VERSION-CHECKSUM-COUNT/INDEX{TAG}`, where OWNER is a hash of
-/// the key and TAG selects the partition. Clients never learn the secret, so their keys and values cannot be mistaken
-/// for parts or stubs. Each value has its own part keys, so the previous value is intact until its stub is replaced.
+/// The record under the value's key holds a *stub*: the store's *secret* (a random identifier), the original record's
+/// checksum and the number of parts, in 24 little-endian bytes. A part's key is
+/// `~~SECRET/OWNER/VERSION-CHECKSUM-COUNT/INDEX{TAG}`, where OWNER is a hash of the value's key and TAG selects the
+/// partition. Clients never learn the secret, so their keys and values cannot be mistaken for parts or stubs. Each
+/// value has its own part keys, so the previous value is intact until its stub is replaced.
 ///
 /// From release 0.5.0 on, a new secret ends with `signature`, so a stub is recognized even if the secret is lost. A
 /// client's value that looks like such a stub is itself stored as a part.
@@ -78,8 +79,8 @@ struct PartLayout: Sendable {
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
         let value = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
         let start = prefix + "\(String(ownerHash(key), radix: 16))/\(value)-\(stub.checksum)-\(stub.count)/".utf8
-        // The hash tag is needed because a backend may derive the partition from the key. The numbers below a million
-        // cover all slots.
+        // The hash tag is needed because a backend may derive the partition from the key. Use the first number that
+        // hashes to this partition; the numbers below a million cover all slots.
         let tag = (0..<1_000_000).first { Key(unchecked: Array("\($0)".utf8)).partition(of: partitions) == partition }
         return { Key(unchecked: start + "\($0){\(tag ?? 0)}".utf8) }
     }

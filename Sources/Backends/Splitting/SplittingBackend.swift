@@ -1,13 +1,14 @@
 package import KVProtocols
 import Synchronization
 
-/// Lets a backend with a low `maximumValueLength` store every value that a cluster accepts, by splitting longer values
-/// into several records (`PartLayout`).
+/// A wrapper that lets a backend with a low `maximumValueLength` store every value that a cluster accepts. It splits a
+/// longer value into several records (*parts*), and stores a short *stub* under the value's key. Stubs and part keys
+/// contain the store's *secret*, a random identifier that distinguishes them from clients' data. See `PartLayout`.
 ///
 /// A replica cannot reject a long value, because other nodes may have acknowledged it, possibly before this node joined
 /// or changed its backend. Without long values, the backend's content is the same as without this wrapper.
 package final class SplittingBackend: StorageBackend {
-    /// The upper bound of `limits.max_value_bytes`.
+    /// The maximum length of a value, in bytes, which is the upper bound of the setting `limits.max_value_bytes`.
     package static let longestValue = 64 << 20
     private static let secretName = "storage_parts"
     private static let pageBytes = 16 << 20
@@ -54,8 +55,8 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    /// Throws if the store contains parts although its secret is lost. Without the secret, the stubs of earlier
-    /// releases would be mistaken for values, and all parts for ordinary keys.
+    /// Throws if the store contains parts although its secret is lost. Without the secret, all parts would be mistaken
+    /// for ordinary keys, and stubs without a signature (written by earlier releases) for values.
     private func requireNoParts() throws(StorageError) {
         for number in 0..<partitions {
             var request = ScanRequest(
@@ -89,7 +90,8 @@ package final class SplittingBackend: StorageBackend {
                 request.after = try Self.continuation(of: page, after: request.after)
             }
         } catch  where error.code == .damaged {
-            // The scrub reports the corruption. Until the rebuild, unindexed parts only waste space.
+            // The background scrub reports the corruption. Until the replica is rebuilt, unindexed parts only waste
+            // space.
         }
     }
 
@@ -109,7 +111,8 @@ package final class SplittingBackend: StorageBackend {
     private func reassemble(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         guard stored?.value?.count == PartLayout.stubLength else { return stored }
         guard let layout = layout.withLock({ $0 }) else { return try requireNotStub(stored) }
-        // A batch may be replacing the parts. The last attempt locks out batches, so its failure means corruption.
+        // A concurrent batch may be replacing the parts, so retry. The last attempt locks out batches, so its failure
+        // means corruption.
         if let record = try join(stored, partition, key, layout) { return record }
         if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
         return try index.withLock { _ throws(StorageError) in
@@ -121,14 +124,14 @@ package final class SplittingBackend: StorageBackend {
     }
 
     /// Returns `stored`, which is expected to be an ordinary record.
-    /// - Throws: `.damaged` for a stub whose secret is not this store's.
+    /// - Throws: `.damaged` if it is a stub that does not match this store's secret.
     private func requireNotStub(_ stored: Record?) throws(StorageError) -> Record? {
         guard !PartLayout.hasSignature(stored?.value) else { throw Self.lostSecret }
         return stored
     }
 
-    /// The record reassembled from its parts, or `stored` if that is not a stub. The outer `nil` means that a part is
-    /// missing or wrong.
+    /// Returns the record reassembled from its parts, or `stored` unchanged if it is not a stub. The outer `nil` means
+    /// that a part is missing or corrupt.
     private func join(
         _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
     ) throws(StorageError) -> Record?? {
@@ -253,7 +256,7 @@ package final class SplittingBackend: StorageBackend {
         return operations + obsolete.sorted().map { .purge(partition, $0) }
     }
 
-    // MARK: The store
+    // MARK: Statistics and forwarded calls
 
     package func statistics() throws(StorageError) -> BackendStatistics {
         var statistics = try backend.statistics()

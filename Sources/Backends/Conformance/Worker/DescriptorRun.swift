@@ -1,8 +1,9 @@
 import Glibc
 import KVProtocols
 
-/// Runs in the worker: opens, writes and reads with 0, 1, 2, … spare file descriptors. Errors are acceptable, but wrong
-/// results are not, and the store must recover.
+/// Tests how a backend handles running out of file descriptors. Runs in the worker process, where it opens, writes and
+/// reads the store with fewer and fewer spare descriptors, down to none. Errors are acceptable, but wrong results are
+/// not, and the store must recover.
 struct DescriptorRun {
     let job: WorkerJob
     let factory: BackendFactory
@@ -25,6 +26,7 @@ struct DescriptorRun {
 
     /// Opens the backend with only `spare` free descriptors and applies one batch, then repeats both steps with the
     /// original limit.
+    /// - Returns: the state after the batch.
     private func step(
         _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ original: rlimit,
         _ rejections: inout Int

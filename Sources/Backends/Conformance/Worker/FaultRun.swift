@@ -1,13 +1,15 @@
 import KVProtocols
 
-/// Runs in the worker: applies a workload while the tracer injects faults, and checks these rules:
+/// Runs in the worker process: applies a workload while the suite, which traces the worker's system calls, injects
+/// faults. Checks these rules:
 ///
 /// - Part of a rejected batch may be present (all or nothing if batches are atomic), and all earlier batches are
 ///   present. A retry of the batch succeeds once the fault has cleared.
-/// - A poisoned backend rejects every call until it is reopened.
+/// - A poisoned backend (one that has failed with `.poisoned`) rejects every call until it is reopened.
 /// - Reads return correct data or throw.
 ///
-/// The suite uses the marks to check that each fault produced a permitted error code.
+/// The worker reports its progress in messages called marks. The suite uses the marks to check that each fault produced
+/// a permitted error code.
 struct FaultRun {
     private let job: WorkerJob
     private let factory: BackendFactory
@@ -71,8 +73,9 @@ struct FaultRun {
         }
     }
 
-    /// Checks the store after a rejected batch, once the fault has cleared. Its content must be one of `states`. A
-    /// poisoned store is reopened first.
+    /// Checks the store after a rejected batch, once the fault has cleared. The store's content must be one of
+    /// `states`. A poisoned store is reopened first.
+    /// - Returns: the backend to continue with, which is a new instance if the store was reopened.
     private func checkAfterRejection(
         _ backend: any StorageBackend, _ code: StorageError.Code, _ states: [ReferenceState], _ what: String
     ) throws -> any StorageBackend {

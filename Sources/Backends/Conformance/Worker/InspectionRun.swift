@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Runs in the worker, because corrupt files may crash a backend. Opens the store that a workload filled, and reads
-/// everything.
+/// Checks that a backend returns no wrong data from corrupt files: opens the store that a workload filled, and reads
+/// everything. Runs in the worker process, because corrupt files may crash a backend.
 struct InspectionRun {
     let job: WorkerJob
     let factory: BackendFactory
@@ -34,8 +34,8 @@ struct InspectionRun {
         Mark.note(corrupt == 0 ? "intact" : "\(corrupt) errors").write()
     }
 
-    /// Checks that the readable records match a single point in the history: the end, or an earlier point if a log lost
-    /// its tail.
+    /// Checks that the readable records match a single point in the workload's history. That point is the end of the
+    /// workload, or an earlier point if the backend's log lost its tail.
     private func compare(_ found: [Key: Record?], _ workload: Workload) throws {
         var closest = ""
         var state = ReferenceState()

@@ -2,7 +2,9 @@ import Glibc
 import KVProtocols
 import Synchronization
 
-/// Runs in the worker: reads repeatedly, and marks each round, while another thread applies a workload.
+/// Tests reads that are concurrent with writes. Runs in the worker process, where one thread applies a workload while
+/// another thread reads repeatedly. The reader writes a mark (a progress message for the suite) before and after each
+/// round of reads.
 struct ReaderRun {
     let job: WorkerJob
     let factory: BackendFactory
@@ -49,8 +51,9 @@ struct ReaderRun {
         }
     }
 
-    /// Restarts the alarm, which terminates the process if this round blocks on the disk. The total run time depends on
-    /// the machine, so the limit on the total only detects batches that never finish.
+    /// Restarts the `SIGALRM` timer, which terminates the process if this round of reads blocks on the disk. Also
+    /// throws if the batches have exceeded their total timeout. That timeout only detects batches that never finish,
+    /// because the total run time depends on the machine.
     private static func beginRound(after duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.timeoutSeconds)) else {
             throw ConformanceFailure(

@@ -1,8 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// Runs in the worker: opens the files of a killed worker, reports their content, applies one more batch, and exits
-/// without closing the store.
+/// Simulates a restart after a crash. Runs in the worker process, where it opens the store of a killed worker, reports
+/// how many operations survived, applies one more batch, and exits without closing the store.
 struct RestartRun {
     let job: WorkerJob
     let factory: BackendFactory

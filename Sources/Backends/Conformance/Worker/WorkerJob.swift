@@ -1,13 +1,14 @@
 import KVProtocols
 
-/// A worker's task, which is passed as command-line arguments.
+/// A task for a worker, which is a child process that runs the backend under test. The task is passed as command-line
+/// arguments.
 struct WorkerJob {
     enum Kind: String {
-        /// Applies the batches of a workload, and writes a mark for each acknowledged batch.
+        /// Applies the batches of a workload, and writes a mark (a progress message) for each acknowledged batch.
         case workload
         /// Opens the files of a killed worker, reads them, and applies one more batch.
         case secondLife
-        /// Reads continuously while it applies the batches.
+        /// Reads continuously on one thread while another thread applies the batches.
         case readers
         /// Like `workload`, but expects errors and checks how the backend handles them.
         case faults

@@ -16,13 +16,15 @@ struct WorkerExit: CustomStringConvertible {
     }
 }
 
-/// A worker process, which waits for `startJob` before it starts its job. It writes marks (progress messages) to
-/// descriptor 3: one before each step, and one with the step's result.
+/// A child process that runs a `WorkerJob`, as seen from the suite. The worker does not begin the job until `startJob`
+/// is called. It writes marks (progress messages) to descriptor 3: one before each step, and one with the step's
+/// result.
 final class WorkerProcess {
     static let markDescriptor: Int32 = 3
 
-    /// The lock that is held while a process is spawned. Until its executable starts, the child has duplicates of all
-    /// of this process's descriptors, so the child keeps the locks of any stores that are closed during that time.
+    /// The lock that is held while a process is spawned. Until the child starts its executable, it has duplicates of
+    /// all of this process's descriptors. The child therefore still holds the file locks of any stores that this
+    /// process closes during that time.
     fileprivate static let spawnLock = Mutex<Void>(())
 
     let process: pid_t
@@ -31,8 +33,7 @@ final class WorkerProcess {
     private let errorsPath: String
 
     /// Spawns the worker, and waits until it has started.
-    /// - Parameter scratch: a base path, to which `.marksPath` and `.errors` are appended for the worker's output
-    ///   files.
+    /// - Parameter scratch: a base path, to which ".marks" and ".errors" are appended for the worker's output files.
     init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
         marksPath = scratch + ".marks"
         errorsPath = scratch + ".errors"
@@ -79,8 +80,8 @@ final class WorkerProcess {
         startSocket = ends[1]
     }
 
-    /// Waits for the worker's first byte, because the worker's duplicates of this process's descriptors may still exist
-    /// when `posix_spawn` returns.
+    /// Waits for the byte that the worker sends when it has started. The return of `posix_spawn` is not enough, because
+    /// the worker may then still have duplicates of this process's descriptors.
     /// - Returns: whether the byte arrived before the timeout and before the worker exited.
     private static func awaitStartup(_ startSocket: Int32, seconds: Int32) -> Bool {
         let deadline = ContinuousClock.now + .seconds(Int64(seconds))
@@ -132,7 +133,8 @@ final class WorkerProcess {
         FileTree.content(marksPath).split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// The last lines of the worker's standard error, such as the message of a trap.
+    /// The last lines of the worker's standard error, such as the message of a trap, formatted as a suffix for a
+    /// failure message. Empty if the worker printed nothing.
     var errorOutput: String {
         let text = String(decoding: FileTree.content(errorsPath).suffix(600), as: UTF8.self)
         return text.isEmpty ? "" : "; its output: \(text.split(separator: "\n").suffix(4).joined(separator: " / "))"
@@ -140,7 +142,7 @@ final class WorkerProcess {
 }
 
 extension ConformanceWorker {
-    /// Waits for workers that are being spawned, so that none still holds the lock of a store that was closed before
-    /// this call.
+    /// Waits until any worker that is being spawned has started. Afterwards, no worker still holds the file lock of a
+    /// store that was closed before this call.
     package static func waitForSpawningWorkers() { WorkerProcess.spawnLock.withLock { _ in } }
 }

@@ -83,7 +83,7 @@ struct Workload {
             .metadata(.partition(wiped), "gamma", [7, 7]),
             put("a", nil),
         ])
-        // A record that is older than the tombstone that it replaces, because a backend must not compare versions.
+        // Replaces tombstones with older records, to check that the backend does not compare versions.
         batches.append([putOld("a", 33), put("d", 11), put("c", nil), purge("many-3"), purge("a"), putOld("a", 44)])
         batches.append([
             putOld("c", 15), put("e", 16), .metadata(.node, "beta", [UInt8](repeating: 3, count: 5_000)),

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Runs in the worker: applies a workload, and writes a mark for each acknowledged batch. Stops at the first error.
+/// Runs in the worker process: applies a workload, and writes a mark (a progress message for the suite) for each
+/// acknowledged batch. Stops at the first error.
 struct WorkloadRun {
     let job: WorkerJob
     let factory: BackendFactory
