@@ -1,35 +1,36 @@
 public import KVProtocols
 
 /// An ordered store of bytes: the simplest way to write a backend. `factory` turns it into a `StorageBackend`, and adds
-/// records, checksums, partitions, metadata, statistics and poisoning. docs/writing-a-backend.md has an example.
+/// records, checksums, partitions, metadata, statistics and poisoning (rejecting all calls after a write with an
+/// unknown outcome). docs/writing-a-backend.md has an example.
 ///
-/// **Bytes.** Keys have 1 to 483 bytes, and values 1 to 1,048,640. Keys are ordered as by `memcmp`, with a prefix
-/// before the longer key. All bytes are borrowed, in both directions: they are valid only during the call that receives
-/// them.
+/// **Bytes.** Keys have 1 to 483 bytes, and values 1 to 1,048,640. Keys are ordered as by `memcmp`, and a key sorts
+/// before any longer key that starts with it. All bytes are borrowed, in both directions: they are valid only during
+/// the call that receives them.
 ///
 /// **Threads.** Calls block. One `write` runs at a time. `read` and `scan` run on any threads, also during a `write`,
-/// and must not wait for its sync. They see each key as it was before or after that write. Nothing runs during or after
-/// `close`.
+/// and must not wait for that write's sync. They see each key as it was before or after that write. Nothing runs during
+/// or after `close`.
 ///
-/// **Errors.** Any error can be thrown. If `write` throws, its outcome counts as unknown, and the store is not used
+/// **Errors.** Any error can be thrown. If `write` throws, its outcome is treated as unknown, and the store is not used
 /// again until it is reopened. The exceptions are `StorageError.unavailable`, and a `StorageError` with the code
 /// `.full` or `.readOnly`, after which the write is retried. A failed `read` or `scan` fails only that call. Throw
 /// `.damaged` for corruption, and `.poisoned` if the store has become unusable.
 public protocol ByteStore: Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
-    /// The backend's type: 1 to 32 bytes of `a-z0-9_`. Data directories record it, so it must never change.
+    /// The backend's type name: 1 to 32 bytes of `a-z0-9_`. Data directories record this name, so it must never change.
     static var name: String { get }
-    /// One line for `kv backend list`. Default: the name.
+    /// A one-line description for `kv backend list`. Default: the name.
     static var summary: String { get }
     /// The options that a configuration may set. Default: none.
     static var options: [OptionDeclaration] { get }
 
     /// Opens the store, or creates it if the directory is empty.
     ///
-    /// The directory exists and belongs to the store alone. It may be moved or deleted while the store is closed. The
-    /// caller syncs the existing files before this call, and the new directory entries after it. A crash during
-    /// creation needs no handling, because the directory gets its final name only afterwards.
+    /// The directory exists, and only this store uses it. It may be moved or deleted while the store is closed. The
+    /// caller syncs the existing files before this call, and the new directory entries after the call. A crash during
+    /// creation needs no handling, because the directory has a temporary name until creation has finished.
     /// - Parameters:
     ///   - directory: an existing directory for the store's files.
     ///   - options: a valid value for every declared option, with the defaults filled in.
@@ -84,10 +85,11 @@ extension ByteStore {
     }
 }
 
-/// Opens one type of `ByteStore`, for its factory or for its plugin table.
+/// Opens stores of one `ByteStore` type. Used by the type's `factory`, and by its table of C functions if it is
+/// exported as a plugin.
 package struct ByteStoreDefinition: Sendable {
-    /// The capabilities of every `ByteStore`: the smallest value limit and the weakest guarantee about corruption, so
-    /// that authors need not declare any. The node splits longer values.
+    /// The capabilities of every `ByteStore`: the smallest permitted limit on a value's length, and the weakest
+    /// guarantee about corruption, so that authors need not declare any capabilities. The node splits longer values.
     package static var capabilities: BackendCapabilities {
         var capabilities = BackendCapabilities(
             atomicBatches: true, durable: true, orderedScan: true,
@@ -100,6 +102,7 @@ package struct ByteStoreDefinition: Sendable {
 
     package init(_ type: any ByteStore.Type) { self.type = type }
 
+    /// Opens or creates the store in its subdirectory of `context.path`.
     /// - Throws: `.invalid` for a bad name or option, and the errors of the store and its directory.
     package func open(_ context: BackendContext) throws(StorageError) -> any RawStore {
         guard 1...32 ~= type.name.utf8.count, (try? MetadataScope.validate(name: type.name)) != nil else {

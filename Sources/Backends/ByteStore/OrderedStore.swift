@@ -1,11 +1,12 @@
 import KVProtocols
 import Synchronization
 
-/// Keeps all maps of a `RawStore` in one `ByteStore`, and counts the records.
+/// Implements `RawStore` on top of one `ByteStore`, by prefixing each key with the ID of its map. Also maintains the
+/// number of records.
 ///
 /// A stored key consists of a key space (1 for records, 2 for metadata), a big-endian u16 partition (65535 for the
-/// node) and the original key. The record count is stored under a key that is a single zero byte, as a little-endian
-/// u64 followed by its complement.
+/// node's metadata) and the original key. The record count is stored under a key that is a single zero byte, as a
+/// little-endian u64 followed by its complement.
 final class OrderedStore: RawStore {
     private static let countKey: [UInt8] = [0]
 
@@ -13,7 +14,8 @@ final class OrderedStore: RawStore {
     private let directory: StoreDirectory
     private let count = Atomic(0)
 
-    /// Closes `store` before throwing an error.
+    /// Loads the record count, or counts the records if no valid count is stored. Closes `store` before throwing an
+    /// error.
     init(_ store: any ByteStore, in directory: StoreDirectory) throws(StorageError) {
         self.store = store
         self.directory = directory
@@ -116,13 +118,13 @@ final class OrderedStore: RawStore {
         do {
             try store.read(key) { _ in exists = true }
         } catch let error as StorageError where error.code == .damaged {
-            // The write may be the repair of this record.
+            // Do not fail the write, because it may be the one that repairs this corrupt record.
             return true
         }
         return exists
     }
 
-    // MARK: The store
+    // MARK: Statistics and closing
 
     func statistics() throws(StorageError) -> BackendStatistics {
         let (reusable, external): (Int, Int)

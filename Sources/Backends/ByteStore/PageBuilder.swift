@@ -22,6 +22,7 @@ struct PageBuilder {
         page.entries.reserveCapacity(min(max(request.limit, 1), 1024))
     }
 
+    /// Adds an entry of the scan to the page, unless the page is full or the entry violates the contract.
     /// - Returns: whether the scan should continue.
     mutating func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         guard violation == nil else { return false }

@@ -7,7 +7,7 @@ struct RawBatch: ~Copyable {
     private let memory: UnsafeMutableRawBufferPointer
     private var used = 0
 
-    /// O(bytes of the batch).
+    /// Converts the batch, in time proportional to its size in bytes.
     init(_ batch: [StorageOperation]) {
         let size = batch.reduce(0) { $0 + RawBatch.size($1) }
         memory = .allocate(byteCount: max(size, 1), alignment: 16)

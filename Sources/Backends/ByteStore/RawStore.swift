@@ -1,13 +1,15 @@
 package import KVProtocols
 
-/// The Swift equivalent of `kv_backend.h`, which specifies the contract: maps of plain bytes, one for each pair of key
-/// space (records or metadata) and partition. C plugins and each `ByteStore` are wrapped in this protocol, so that one
-/// `RecordAdapter` serves both.
+/// A set of maps from byte keys to byte values, with one map for each pair of key space (records or metadata) and
+/// partition. This is the Swift equivalent of `kv_backend.h`, which specifies the contract. C plugins and each
+/// `ByteStore` are wrapped in this protocol, so that one `RecordAdapter` serves both.
 package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
+    /// Calls `found` with the key's value, if the key exists.
     /// - Parameter maximumBytes: how much of the value is needed; 0 for all of it.
     func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
+    /// Calls `visit` for each record in the range, in ascending key order.
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
     func apply(_ batch: [RawOperation]) throws(StorageError)
@@ -19,7 +21,7 @@ package protocol RawStore: AnyObject, Sendable {
 
 /// Identifies one of a store's maps.
 package struct RawMapID: Hashable, Sendable {
-    /// The partition number under which the node's own metadata is stored.
+    /// The partition number under which node-wide metadata is stored.
     package static let node = UInt32.max
 
     package let isMetadata: Bool

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Turns a `RawStore` into a `StorageBackend`.
 ///
-/// Arguments are checked before they reach the store, and its results are not trusted: records are verified, and scans
-/// must be in order.
+/// Arguments are checked before they reach the store. The store's results are not trusted: records are verified, and
+/// scans must be in order.
 package final class RecordAdapter: StorageBackend {
     package let capabilities: BackendCapabilities
 
@@ -15,7 +15,7 @@ package final class RecordAdapter: StorageBackend {
     private let partitions: Int
     private let longestRecord: Int
     private let violation: String
-    /// Serializes batches, because the contract promises the store one batch at a time.
+    /// Serializes batches, because the contract guarantees that the store receives one batch at a time.
     private let writeLock = Mutex(())
 
     /// - Parameter violation: the prefix of the error message for a result that the store's contract does not allow.
@@ -54,6 +54,7 @@ package final class RecordAdapter: StorageBackend {
         try lookUp(Array(name.utf8), in: RawMapID(scope)) { StoredEncoding.metadata(stored: $0, scope, name) }
     }
 
+    /// Reads the value of a key and decodes it. Returns `nil` if the key is absent.
     /// - Parameter decode: returns `nil` for bytes that fail verification.
     @inline(__always)
     private func lookUp<Value>(
@@ -83,7 +84,7 @@ package final class RecordAdapter: StorageBackend {
             guard Int(request.partition.rawValue) < partitions else { return }
             try (request.after?.bytes ?? []).withBorrowedBytes { after throws(StorageError) in
                 try request.prefix.withBorrowedBytes { prefix throws(StorageError) in
-                    // A start key that exceeds the maximum key length gives the same result when truncated.
+                    // Truncating an overlong start key does not change the result, because no stored key is longer.
                     let range = RawRange(
                         partition: UInt32(request.partition.rawValue),
                         after: UnsafeRawBufferPointer(rebasing: after.prefix(Key.maximumLength)), prefix: prefix,
@@ -98,8 +99,8 @@ package final class RecordAdapter: StorageBackend {
 
     // MARK: Writing
 
-    /// Applies the batch, which is copied once. A failure poisons the backend, unless the contract specifies that the
-    /// store remains usable after that error.
+    /// Applies the batch, which is copied once. A failure poisons the backend, so that it rejects further calls, unless
+    /// the contract specifies that the store remains usable after that error.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(
             batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
@@ -118,7 +119,7 @@ package final class RecordAdapter: StorageBackend {
         }
     }
 
-    // MARK: The store
+    // MARK: Statistics and closing
 
     package func statistics() throws(StorageError) -> BackendStatistics {
         var statistics = try gate.use(store.statistics)

@@ -5,7 +5,7 @@ import Synchronization
 /// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never opens a
 /// partly created or partly deleted directory.
 final class StoreDirectory: Sendable {
-    /// If measuring the size was slow, the result is cached for this many times the duration of the measurement.
+    /// If measuring the directory's size was slow, the size is cached for the measurement's duration times this factor.
     private static let cacheTimeFactor = 100
 
     private let parent: String
@@ -14,7 +14,7 @@ final class StoreDirectory: Sendable {
     private let disk = SystemDisk(followsDirectoryLinks: true)
     private let size = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
 
-    /// - Parameter secrets: the option values that errors must not contain.
+    /// - Parameter secrets: the values of secret options, which are removed from error messages.
     init(in parent: String, name: String, secrets: [String]) {
         self.parent = parent
         self.name = name
@@ -33,7 +33,7 @@ final class StoreDirectory: Sendable {
             try DirectoryTree(temporaryPath).sync(files: true)
             try disk.rename(temporaryPath, to: path)
         }
-        // A killed process leaves data that is readable, but not yet durable.
+        // A killed process may have left data that is readable, but not yet durable.
         try DirectoryTree(path).sync(files: true)
         try disk.syncDirectory(parent)
         let store: any ByteStore

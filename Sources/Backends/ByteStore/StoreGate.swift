@@ -2,15 +2,16 @@ import Glibc
 import KVProtocols
 import Synchronization
 
-/// Allows concurrent calls to a store, but none during or after the call that closes it. Once the gate is poisoned, it
-/// allows only the closing call.
+/// Allows concurrent calls to a store, but none during or after the call that closes it. Once a call has thrown
+/// `.poisoned`, the gate allows only the closing call.
 ///
 /// `@unchecked Sendable`: `isOpen` is read only while `lock` is held, and changed only under the write lock.
 final class StoreGate: @unchecked Sendable {
     private let path: String
     private let lock: UnsafeMutablePointer<pthread_rwlock_t>
     private var isOpen = true
-    /// Set before `close` waits for `lock`, so that a stream of new calls cannot starve `close`.
+    /// Whether `close` has been called. Set before `close` waits for `lock`, so that a stream of new calls cannot
+    /// starve `close`.
     private let isClosing = Atomic(false)
     private let isPoisoned = Atomic(false)
 

@@ -1,11 +1,12 @@
 import KVProtocols
 
-/// The encoding of values in a `RawStore`: a record is its header and its value, and metadata is a checksum and its
-/// value. Decoding returns `nil` for bytes that fail verification.
+/// The encoding of values in a `RawStore`. A record is stored as its header followed by its value, and metadata as a
+/// checksum followed by the value. Decoding returns `nil` for bytes that fail verification.
 enum StoredEncoding {
     static let checksumLength = 4
 
-    /// - Parameter bytes: at least the beginning of a record.
+    /// Decodes a record's header.
+    /// - Parameter bytes: a stored record, or a prefix of it that includes the header.
     static func header(_ bytes: UnsafeRawBufferPointer, maximumRecordLength: Int) -> RecordHeader? {
         bytes.count <= maximumRecordLength ? RecordHeader(bytes) : nil
     }

@@ -1,6 +1,7 @@
 import Glibc
 
-/// The keys of an `OrderedStore`.
+/// Encodes and compares the keys that an `OrderedStore` stores: one byte for the key space, two for the partition, and
+/// then the original key.
 enum StoredKey {
     static let records: UInt8 = 1
     static let metadata: UInt8 = 2
@@ -24,7 +25,8 @@ enum StoredKey {
         with(mapID, key) { Array($0) }
     }
 
-    /// Negative if `left` comes first, and 0 if both are equal.
+    /// Compares two keys bytewise. Returns a negative number if `left` sorts first, 0 if they are equal, and otherwise
+    /// a positive number.
     static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         guard let first = left.baseAddress, let second = right.baseAddress else { return left.count - right.count }
         let order = memcmp(first, second, min(left.count, right.count))

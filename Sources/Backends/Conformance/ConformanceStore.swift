@@ -1,14 +1,14 @@
 import Glibc
 public import KVProtocols
 
-/// An open store in its own directory, with helpers for test cases. Only the thread that runs the case may use this
+/// An open store in a temporary directory, with helpers for test cases. Only the thread that runs the case may use this
 /// object; other threads use `backend`.
 public final class ConformanceStore {
     /// The backend under test. `reopen` replaces it.
     public private(set) var backend: any StorageBackend
     /// The backend's data directory.
     public let directory: String
-    /// An alias of `directory`, kept because this name has been released.
+    /// An alias of `directory`, kept for source compatibility.
     public var folder: String { directory }
     /// The seed for the case's random choices.
     public let seed: UInt64
@@ -58,7 +58,7 @@ public final class ConformanceStore {
         backend = try suite.factory.open(ConformanceStore.context(suite, directory))
     }
 
-    /// Closes the backend, corrupts the record of a live key, and reopens the backend.
+    /// Closes the backend, corrupts the record of a key that has a value, and reopens the backend.
     public func damage(_ key: Key) throws {
         guard let value = try read(key)?.value else { throw ConformanceFailure("only a live key can be corrupted") }
         try backend.close()
@@ -78,7 +78,8 @@ public final class ConformanceStore {
     }
 
     /// Deletes the store and its directory.
-    /// - Parameter isInDirectory: whether removing the directory is enough. If not, `destroy` is called first.
+    /// - Parameter isInDirectory: whether all of the store's data is in the directory, so that removing the directory
+    ///   is enough. If not, `destroy` is called first.
     func discard(isInDirectory: Bool = false) {
         if !isInDirectory, (try? backend.destroy()) == nil {
             // `destroy` failed because the case has closed or poisoned the store.
@@ -112,7 +113,7 @@ public final class ConformanceStore {
         return Record(key: key, version: version, value: value, expiresAt: expiresAt)
     }
 
-    /// Stores a value, or a tombstone for `nil`, in the key's own partition.
+    /// Stores a value, or a tombstone for `nil`, in the partition that the key hashes to.
     @discardableResult
     public func put(_ key: Key, _ value: [UInt8]?, expiresAt: UInt64 = 0) throws -> Record {
         let record = record(key, value, expiresAt: expiresAt)
@@ -120,7 +121,7 @@ public final class ConformanceStore {
         return record
     }
 
-    /// Reads from the key's own partition.
+    /// Reads a record from the partition that the key hashes to.
     public func read(_ key: Key) throws -> Record? { try backend.read(key.partition, key) }
 
     /// Returns all entries that match the request, reading page after page.
@@ -165,8 +166,8 @@ public final class ConformanceStore {
         throw ConformanceFailure("\(what): expected \(brief(wanted)), found \(brief(found))")
     }
 
-    /// Fails the case unless `statistics` reports about `wanted` records. The tolerance is half of `wanted` plus 100,
-    /// because the count may be an estimate.
+    /// Fails the case unless `statistics` reports approximately the expected number of records. The tolerance is half
+    /// of that number plus 100, because the count may be an estimate.
     public func expectCount(_ wanted: UInt64, _ what: String) throws {
         let found = try backend.statistics().keys
         let tolerance = wanted / 2 + 100
@@ -230,7 +231,7 @@ enum FileTree {
         }
     }
 
-    /// The paths of all regular files below a directory, recursively and in order.
+    /// The paths of all regular files below a directory, recursively, with each directory's entries sorted by name.
     static func files(below directory: String) -> [String] {
         var result: [String] = []
         for name in names(directory) {

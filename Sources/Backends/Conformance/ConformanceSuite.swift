@@ -5,17 +5,17 @@ public import KVProtocols
 ///     let suite = ConformanceSuite(MyBackend.factory)
 ///     for test in ConformanceSuite.cases { try suite.run(test) }
 ///
-/// Each case gets its own directory and store, so cases may run in any order and concurrently. If the options refer to
-/// a store outside the directory, that store must be empty, and cases must run one at a time.
+/// Each case gets a separate directory and store, so cases may run in any order and concurrently. If the options refer
+/// to a store outside the directory, that store must be empty, and cases must run one at a time.
 public struct ConformanceSuite: Sendable {
-    /// All cases, in the order in which their failures are best fixed.
+    /// All cases. If several fail, fix them in this order.
     public static let cases: [ConformanceCase] =
         basicCases + pointCases + limitCases + scanCases + wipeCases + metadataCases + keyCases + reopenCases
         + errorCases
         + churnCases
         + concurrencyCases + randomCases + corruptionCases + crashCases + faultCases + longCases
 
-    /// Opens the backend under test.
+    /// The factory that opens the backend under test.
     public let factory: BackendFactory
     /// The backend's options, as in the configuration file.
     public let options: [String: OptionValue]
@@ -25,7 +25,8 @@ public struct ConformanceSuite: Sendable {
     public let seed: UInt64
     /// The hook that corrupts the stored bytes of one record, bypassing the backend. See `ConformanceSuite.init`.
     public let damage: Damage
-    /// The program that starts the worker processes, which the suite kills or injects faults into.
+    /// The program that runs the backend in a separate process (a worker), which the suite kills or injects faults
+    /// into.
     public let worker: ConformanceWorker?
     /// Whether to run the cases that take minutes, and to run other cases much more thoroughly.
     public let isLong: Bool
@@ -37,7 +38,8 @@ public struct ConformanceSuite: Sendable {
 
     /// A hook that flips at least one bit in the stored value of `key`, in the files of `directory`.
     ///
-    /// It is called while the store is closed. The record is live, and its value occurs nowhere else in the directory.
+    /// The hook is called while the store is closed. The record is not a tombstone, and its value occurs nowhere else
+    /// in the directory.
     public typealias Damage = @Sendable (_ directory: String, _ key: Key, _ value: [UInt8]) throws -> Void
 
     /// The number of partitions of every store that the suite opens.
@@ -101,14 +103,15 @@ public struct ConformanceSuite: Sendable {
         }
     }
 
+    /// Checks that the configured store is empty, so that the suite may use it, and returns where it keeps its data.
     /// See `StoreLocation.of`.
     @discardableResult
     package func checkStore() throws(ConformanceFailure) -> StoreLocation? {
         try StoreLocation.of(factory, options: options, in: temporaryFolder)
     }
 
-    /// Deletes a closed store that the suite has filled. This matters if the store's data is outside the directory. If
-    /// the deletion fails, the next case finds that the store is not empty, and reports that.
+    /// Deletes a closed store that the suite has filled. This is necessary if the store's data is outside the
+    /// directory. If the deletion fails, the next case reports that the store is not empty.
     package func deleteStore(in directory: String) {
         ConformanceWorker.waitForSpawningWorkers()
         try? factory.open(BackendContext(path: directory, partitions: Self.partitions, options: options)).destroy()
@@ -128,24 +131,25 @@ public struct ConformanceSuite: Sendable {
 
 /// One requirement, and the code that checks it.
 public struct ConformanceCase: Sendable, CustomStringConvertible {
-    /// The prerequisites of a case, which is skipped if the backend or the caller does not meet them.
+    /// The prerequisite of a case. The case is skipped if the backend or the suite's settings do not meet it.
     public enum Need: Hashable, Sendable {
         /// No prerequisites: every backend must pass.
         case nothing
         /// Requires `capabilities.durable`.
         case durability
-        /// Requires `capabilities.durable`, and values that can be found in the backend's files.
+        /// The case corrupts stored values. Requires `capabilities.durable`, and values that can be found in the
+        /// backend's files.
         case damage
-        /// Requires `capabilities.durable` and the suite's `worker`.
+        /// The case runs the backend in a separate process. Requires `capabilities.durable` and the suite's `worker`.
         case worker
-        /// Requires `capabilities.durable` and the suite's `isLong`.
+        /// The case takes minutes. Requires `capabilities.durable` and the suite's `isLong`.
         case time
     }
 
     /// A sentence that describes the required behaviour. Unique within the suite.
     public let name: String
     public let need: Need
-    /// Throws a `ConformanceFailure` if the store violates the requirement.
+    /// The test, which throws a `ConformanceFailure` if the store violates the requirement.
     public let body: @Sendable (ConformanceStore) throws -> Void
 
     /// Creates a custom case, which `ConformanceSuite.run` runs like the built-in cases.
@@ -185,7 +189,7 @@ public struct ConformanceSkip: Error, Hashable, Sendable {
     public init(_ reason: String) { self.reason = reason }
 }
 
-/// Counts the work that a case has done.
+/// Statistics of the work that a case has done.
 public struct ConformanceFigures: Hashable, Sendable {
     /// The number of simulated disk states after a power cut that were opened and checked.
     public var crashStates = 0

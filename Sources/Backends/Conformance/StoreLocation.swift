@@ -1,16 +1,16 @@
 package import KVProtocols
 
-/// Where a backend keeps its data. Released backends do not declare the location, so it is determined by experiment.
+/// Where a backend keeps its data. Backends do not declare the location, so it is determined by experiment.
 package enum StoreLocation: Sendable {
     case directory
-    /// Elsewhere, such as on a database server.
+    /// Outside the backend's directory, such as on a database server.
     case outside
 
     private static let marker: String = "location_test"
 
     /// Determines the location: copies the directory of a new store, writes to the original, and checks whether the
-    /// write is visible through the copy.
-    /// - Returns: `nil` if the backend fails in another way, which the caller will detect when it uses the backend.
+    /// write is visible through the copy. If it is, the data is outside the directory.
+    /// - Returns: `nil` if the backend itself fails. The caller will detect that failure when it uses the backend.
     /// - Throws: if the options refer to a store that cannot be deleted, or that is not empty. A non-empty store is
     ///   left unchanged.
     package static func of(

@@ -9,7 +9,7 @@ package enum Threads {
         let result = Mutex<Result<Value, Failure>?>(nil)
     }
 
-    /// Runs each closure on a thread of its own and waits for all.
+    /// Runs each closure on a separate thread, and waits for all of them.
     /// - Throws: the first error in the order of the closures.
     static func run(_ bodies: [@Sendable () throws -> Void]) throws {
         let outcomes: [Result<Void, any Error>]

@@ -64,7 +64,7 @@ public struct ConformanceVerification: Sendable {
 
     /// - Parameters:
     ///   - suite: the backend to test, and how to run it.
-    ///   - only: runs only the cases whose names contain this text, ignoring case. If it is empty, all cases run.
+    ///   - only: selects the cases whose names contain this text, ignoring case. If it is empty, all cases run.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
         cases = ConformanceSuite.cases.filter { ConformanceVerification.selects($0.name, only: only) }

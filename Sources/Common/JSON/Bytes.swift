@@ -108,8 +108,8 @@ package struct ByteSink {
     }
 }
 
-/// Tests eight bytes of text in parallel (SWAR). In a result, the top bit of a byte is set if that byte matches. The
-/// bit may also be set because a byte at a lower address matches, so only a zero result is exact.
+/// Tests eight bytes of text in parallel (SWAR). Each test returns a mask in which the top bit of a byte is set if that
+/// byte matches. The bit may also be set because a byte at a lower address matches, so only a zero mask is exact.
 @usableFromInline
 package struct EightBytes {
     @inlinable static var ones: UInt64 { 0x0101_0101_0101_0101 }
@@ -135,11 +135,11 @@ package struct EightBytes {
         return (difference &- EightBytes.ones) & ~difference & EightBytes.highs
     }
 
-    /// The bytes above 127.
+    /// The mask of the bytes above 127.
     @inlinable @inline(__always)
     package var high: UInt64 { word & EightBytes.highs }
 
-    /// The bytes that are 127 or above.
+    /// The mask of the bytes that are 127 or above.
     @inlinable @inline(__always)
     package var delOrNonASCII: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
 }

@@ -4,7 +4,7 @@
 package struct JSONScanner {
     /// The maximum nesting depth of objects and arrays.
     package static let maximumDepth = 16
-    /// The maximum number of fields in one object. No known document has that many.
+    /// The maximum number of fields in one object. No document that this project defines has that many.
     package static let maximumFields = 64
 
     private let bytes: UnsafeRawBufferPointer
@@ -60,7 +60,8 @@ package struct JSONScanner {
         depth -= 1
     }
 
-    /// Reads a string and returns its bytes, which are valid UTF-8. `what` describes the expected value in an error.
+    /// Reads a string and returns its bytes, which are valid UTF-8.
+    /// - Parameter what: the expected value, as an error message describes it.
     package mutating func string(_ what: StaticString = "a string") throws(JSONError) -> [UInt8] {
         try expect(UInt8(ascii: "\""), what)
         let start: Int = offset
@@ -148,7 +149,7 @@ package struct JSONScanner {
         return offset < bytes.count ? bytes[offset] : nil
     }
 
-    /// Reads `byte` if it is next. A caller that reads brackets this way must limit the depth itself.
+    /// Reads `byte` if it is next. A caller that reads brackets this way must enforce a limit on the nesting depth.
     package mutating func accept(_ byte: UInt8) -> Bool {
         skipSpace()
         guard offset < bytes.count, bytes[offset] == byte else { return false }
@@ -179,7 +180,7 @@ package struct JSONScanner {
         guard offset == bytes.count else { throw error("unexpected text after the JSON document") }
     }
 
-    /// An error at `position`, or at the current position. O(place).
+    /// Returns an error at `position`, or at the current position. Takes O(position) time, because it counts lines.
     package func error(_ message: String, at position: Int? = nil) -> JSONError {
         let position = min(position ?? offset, bytes.count)
         var line = 1

@@ -1,10 +1,10 @@
 internal import FoundationEssentials
 package import KVProtocols
 
-/// The response to `GET /backup`.
+/// The response to `GET /backup`: the backup features that the cluster offers to this client.
 package struct BackupSupport: Codable, Sendable {
     package let partitions: Int
-    /// Whether the cluster level allows point-in-time scans and version floors.
+    /// Whether the cluster level allows point-in-time scans and version floors (lower bounds for new versions).
     package let isAvailable: Bool
     package let mayRaiseVersions: Bool
     /// The cluster level. Release 0.2.0 does not send it.
@@ -29,14 +29,15 @@ package struct BackupSupport: Codable, Sendable {
 package struct BackupPage: Sendable {
     package enum State: String, Codable, Sendable {
         case more, complete
-        /// The client must discard the partition's pages and restart its scan.
+        /// The scan no longer exists (`lost`), or keys were overwritten faster than the client fetched their old values
+        /// (`overflowed`). The client must discard the partition's pages and restart its scan.
         case lost, overflowed
     }
 
     package struct Header: Codable, Sendable {
         package let state: State
         package let cursor: String?
-        /// The first component of the versions that the partition currently assigns.
+        /// The ballot counter (first component) of the versions that the partition currently assigns.
         package let counter: UInt64?
         package let records: Int
     }

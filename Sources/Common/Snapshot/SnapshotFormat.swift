@@ -14,7 +14,7 @@ public import KVProtocols
 enum SnapshotFormat {
     static let magic = Array("KVSNAP1\n".utf8)
     static let version = 1
-    /// The size at which a frame of records ends, unless one record is larger.
+    /// The target size of a frame of records. A frame is larger if a single record exceeds this size.
     static let frameBytes = 256 << 10
     /// The maximum frame length in a valid snapshot: enough for the longest value with its key and headers.
     static let maximumFrameLength = (64 << 20) + 4096
@@ -61,11 +61,11 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var createdAt: UInt64
     /// The prefix of the saved keys; empty if all keys were saved.
     public var prefix: String
-    /// Whether each partition was read at a single point in time. Older releases neither write nor read the optional
-    /// fields.
+    /// Whether each partition was read at a single point in time. Older releases neither write nor read this field and
+    /// the other optional fields.
     public var isPointInTime: Bool?
-    /// The first component of the versions that partition 0 was assigning when the snapshot was taken. The records
-    /// alone may not reveal it.
+    /// The ballot counter (first component) of the versions that partition 0 was assigning when the snapshot was taken.
+    /// The saved records may all have lower counters.
     public var counter: UInt64?
     /// The cluster's token hashes and revocations. Present if an administrator saved all of the cluster's keys.
     package var tokens: TokenLedger?
@@ -84,12 +84,12 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     }
 }
 
-/// The summary at the end of a snapshot, which counts everything before it.
+/// The trailer of a snapshot: totals over all of the snapshot's records.
 public struct SnapshotEnd: Hashable, Sendable, Codable {
     /// The number of records, including tombstones.
     public var records: UInt64 = 0
     public var tombstones: UInt64 = 0
-    /// The total length of all keys and values.
+    /// The total length of all keys and values, in bytes.
     public var bytes: UInt64 = 0
     /// An order-independent checksum of only the keys and values. Snapshots with the same content have the same
     /// checksum, regardless of their versions.

@@ -97,7 +97,7 @@ public struct SnapshotReader {
     }
 }
 
-/// Buffers the input for reading whole frames.
+/// Reads complete frames from an input that may return fewer bytes than requested.
 private struct Source {
     let read: (Int) throws -> [UInt8]
 

@@ -1,10 +1,12 @@
 /// Chooses the first component (the ballot counter) of a restored cluster's versions.
 ///
-/// The original cluster keeps running after a backup, so exceeding the versions in the snapshot is not enough. Counters
-/// are divided into generations, and a restored cluster starts in a generation that the original is far from reaching.
-/// The time of the restore is added, so that clusters restored from the same original are ordered too.
+/// The original cluster keeps running after a backup, so exceeding the versions in the snapshot is not enough. The
+/// counters are divided into ranges of equal size, called generations, and a restored cluster starts in a generation
+/// that the original is far from reaching. The time of the restore is added to the counter, so that clusters restored
+/// from the same original are also ordered relative to each other.
 package enum VersionFloor {
-    /// How far the original cluster's counters may advance. An election adds 1, and `kv recover` adds at most 10^12.
+    /// How far the original cluster's counters may advance after the backup. An election adds 1, and `kv recover` adds
+    /// at most 10^12.
     private static let margin: UInt64 = 10_000_000_000_000
     /// The size of a generation. 450 generations fit below 2^53, beyond which programs that parse versions as
     /// floating-point numbers lose precision.

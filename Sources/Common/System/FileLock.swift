@@ -22,9 +22,9 @@ package final class FileLock: StorageLock, @unchecked Sendable {
         try writeHolder(path)
     }
 
-    /// Writes the process ID. The old content is overwritten before the file is truncated, because a full disk has no
-    /// space for an empty file's first bytes. If there is no space or the block is bad, the file names no holder, but
-    /// the lock still works.
+    /// Writes this process's ID to the lock file. The old content is overwritten before the file is truncated, because
+    /// on a full disk an emptied file could not grow again. If there is no space or the block is bad, the file is left
+    /// empty, but the lock still works.
     private func writeHolder(_ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count

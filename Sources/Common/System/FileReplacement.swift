@@ -8,7 +8,7 @@ import KVProtocols
 /// replacement of a path may be in progress at a time.
 package final class FileReplacement {
     /// The temporary file's suffix for a path that a user chose. The default suffix, ".new", could collide with one of
-    /// the user's own files.
+    /// the user's files.
     package static let privateSuffix = ".kv-partial"
 
     private let disk: any StorageDisk

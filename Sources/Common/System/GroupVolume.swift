@@ -5,7 +5,8 @@ import Glibc
 /// At each mount, the group gets access to every file, and every directory gets the setgid bit. The volume's top
 /// directory belongs to root and may be world-readable. The process cannot undo any of these permissions.
 package enum GroupVolume {
-    /// The permission bits that such a volume imposes on this directory; 0 for any other directory.
+    /// The permission bits that such a volume forces on the directory at `path`; 0 if the directory does not have the
+    /// permissions of such a volume.
     package static func imposedPermissions(ofDirectory path: String) -> UInt32 {
         var status: stat = stat()
         let signature: mode_t = S_ISGID | S_IRWXG

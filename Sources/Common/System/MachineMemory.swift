@@ -39,7 +39,7 @@ package enum MachineMemory {
     /// A cgroup file system that can have memory limits.
     private struct Mount {
         let isUnified: Bool
-        /// The cgroup at the mount point. In a container, this is often the container's own cgroup.
+        /// The path components of the cgroup at the mount point. In a container, this is often the container's cgroup.
         private let root: [Substring]
         private let point: Substring
 

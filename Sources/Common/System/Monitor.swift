@@ -37,7 +37,7 @@ package final class Monitor<State>: @unchecked Sendable {
         return result
     }
 
-    /// Runs `body` exclusively, without waking any thread.
+    /// Runs `body` exclusively, without waking any thread. Use `update` for a change that a thread may be waiting for.
     package func look<Result>(_ body: (inout State) -> Result) -> Result {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }

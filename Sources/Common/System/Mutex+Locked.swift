@@ -1,7 +1,8 @@
 import Synchronization
 
 extension Mutex where Value: ~Copyable {
-    /// `withLock` for code that may be inlined into an async function.
+    /// Calls `withLock` from a function that is never inlined. Use it in code that may be inlined into an async
+    /// function.
     ///
     /// On Linux, `withLock` reads the thread's ID from a thread-local variable. Swift 6.3's optimizer reuses that
     /// variable's address after an `await`, on another thread, and the unlock then traps.

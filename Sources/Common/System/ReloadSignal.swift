@@ -13,7 +13,7 @@ package enum ReloadSignal {
     package static func install() {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)
-        // Replace an ignored disposition too: `nohup` ignores the signal only to keep the process alive.
+        // Also install the handler if the signal is ignored: `nohup` ignores it only to keep the process alive.
         let isIgnored: Bool = unsafeBitCast(action.__sigaction_handler, to: Int.self) == 1
         guard action.__sigaction_handler.sa_handler == nil || isIgnored else { return }
         // Initialize the counter now, because lazy initialization is not safe inside a signal handler.

@@ -1,7 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// A free loopback TCP port that stays reserved for the lifetime of this object, even while its node is stopped.
+/// A free loopback TCP port that stays reserved for the lifetime of this object, even while the server that uses the
+/// port is stopped.
 ///
 /// The socket is bound but does not listen. Linux then never assigns the port as an ephemeral port, but a server that
 /// binds it explicitly, with `SO_REUSEADDR`, can still listen on it.

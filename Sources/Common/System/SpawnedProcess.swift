@@ -2,7 +2,8 @@ import Glibc
 import KVProtocols
 import Synchronization
 
-/// A new child process in a process group of its own. The caller closes both descriptors and waits for the process.
+/// A new child process in a separate process group. The caller must close both descriptors and wait for the process to
+/// exit, for example with `finish`.
 package struct SpawnedProcess {
     /// The lock that is held while a process is spawned. Without it, a child could be spawned after another child's
     /// pipe is created but before that pipe is marked close-on-exec, and would inherit the pipe and keep it open.

@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The file system operations that the storage layer uses on a node's data directory and journal. It is a protocol so
 /// that tests can run the same code on a simulated disk that loses or tears unsynced writes, fills up, or fails any
-/// chosen call.
+/// call that the test selects.
 ///
 /// Paths are plain strings.
 ///
@@ -12,8 +12,8 @@ import KVProtocols
 package protocol StorageDisk: Sendable {
     /// Creates one directory with mode 0700. It is not durable until `syncDirectory` is called on its parent.
     func makeDirectory(_ path: String) throws(StorageError) -> DirectoryCreation
-    /// The permission bits of a directory, except those that a `GroupVolume` imposes; `nil` if the path is not a
-    /// directory. Follows symbolic links.
+    /// The permission bits of a directory, without the bits that a group-owned volume forces on it (see `GroupVolume`);
+    /// `nil` if the path is not a directory. Follows symbolic links.
     func permissions(ofDirectory path: String) throws(StorageError) -> UInt32?
     /// The names of all entries in the directory, in no particular order.
     func names(in directory: String) throws(StorageError) -> [String]
@@ -25,7 +25,7 @@ package protocol StorageDisk: Sendable {
     func remove(_ path: String) throws(StorageError)
     /// Makes creations, renames and removals in the directory durable.
     func syncDirectory(_ path: String) throws(StorageError)
-    /// The free space on the disk that contains a directory.
+    /// The size and free space of the disk that contains a directory.
     func space(in directory: String) throws(StorageError) -> DiskSpace
     /// Takes a lock that excludes other processes until it is released.
     /// - Throws: `.inUse` if another process holds the lock.
@@ -50,7 +50,7 @@ package protocol StorageFile: AnyObject, Sendable {
     func write(_ parts: [UnsafeRawBufferPointer], at offset: Int) throws(StorageError)
     /// Makes all writes durable. After an error the state of every unsynced byte is unknown.
     func sync() throws(StorageError)
-    /// Allocates any disk space that is missing for the file's length.
+    /// Allocates disk space for any holes in the file, up to its length.
     func reserve() throws(StorageError)
     /// Punches a hole from `offset` to the end, if the file system supports it. The file keeps its length, and the hole
     /// reads as zeros.

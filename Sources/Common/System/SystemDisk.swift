@@ -149,7 +149,7 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
     }
 
     func free(from offset: Int) -> Bool {
-        // Frees only whole blocks, to keep the block that contains the last frame.
+        // Rounds the offset up to a block boundary, to keep the block that contains the journal's last frame.
         let start = (offset + 4095) & ~4095
         return start < length
             && fallocate(descriptor, Int32(KV_FALLOC_HOLE), off_t(start), off_t(length - start)) == 0
@@ -161,8 +161,8 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
             if errno == ENOENT { return }
             throw Posix.error("inspect the file", path: other)
         }
-        // An owner cannot assign a group that the owner is not in. That failure is harmless if the group has no
-        // permissions.
+        // A user cannot assign a file to a group that the user is not in. That failure is harmless if this user owns
+        // the old file and its group has no permissions.
         let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
         guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
         else {
@@ -182,7 +182,8 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         descriptor = -1
     }
 
-    /// Handles a short write: drops the completed vectors and shortens the partially written vector.
+    /// Handles a short write: skips the completed vectors and shortens the partially written vector.
+    /// - Returns: the index of the first vector that remains to be written.
     private func skip(_ written: Int, from first: Int) -> Int {
         var left = written
         var index = first

@@ -7,8 +7,8 @@ import KVProtocols
 /// Safe as `@unchecked Sendable`, because `handle` is set before the initializer returns, and cleared only by `join`,
 /// which a single thread calls.
 package final class WorkerThread: @unchecked Sendable {
-    /// The stack size, which Lua requires. The system's default follows `ulimit -s`, and is only 2 MiB if that limit is
-    /// unlimited.
+    /// The stack size. The Lua interpreter needs a stack this large. The system's default follows `ulimit -s`, and is
+    /// only 2 MiB if that limit is unlimited.
     private static let stackBytes = 8 << 20
 
     private var handle: pthread_t?

@@ -2,7 +2,7 @@ import KVProtocols
 
 extension ConformanceSuite {
     /// The basic cases. Each step checks one rule and relies only on earlier steps, so that the first failure
-    /// identifies the mistake.
+    /// identifies the mistake in the backend.
     static let basicCases: [ConformanceCase] = [
         ConformanceCase("a key is written, read, replaced and deleted", body: checkOneKey),
         ConformanceCase("a scan begins, continues and ends where it should", body: checkScans),
@@ -104,7 +104,7 @@ extension ConformanceSuite {
         try store.withLikelyCause(.scanLimit) {
             let found: [Key] = try store.keys(partition, limit: BackendLoad.scanRecords, values: false)
             try store.expect(found == keys, "a scan returned \(found.count) of \(keys.count) keys")
-            // A ByteStore finds the keys of a partition in a single scan.
+            // For a `ByteStore`, a wipe finds all keys of the partition in a single scan, so this tests a long scan.
             try store.backend.apply([.wipe(partition)])
             try store.expect(store.keys(partition).isEmpty, "keys remain after their partition was dropped")
         }

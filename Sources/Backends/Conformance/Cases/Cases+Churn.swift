@@ -14,7 +14,7 @@ extension ConformanceSuite {
             var bytes: UInt64 = 0
             for round in 0..<256 {
                 let batch = keys.enumerated().map { number, key in
-                    // Some keys are deleted for a while: compaction must not bring their values back.
+                    // Each key is deleted for some of the rounds. Compaction must not restore its old value.
                     let isDeleted = (number + round / 16) % 16 == 0
                     let value = [UInt8](repeating: UInt8((number + round) % 256), count: 4_000 + number)
                     let record = store.record(key, isDeleted ? nil : value)

@@ -64,10 +64,12 @@ extension ConformanceSuite {
         },
     ]
 
-    /// Checks that reads see the last applied round or a later one. Only a batch whose `apply` has returned must stay
-    /// visible: an LMDB reader that is preempted as it begins can see a commit before that commit is published, and
-    /// then see the previous commit in its next transaction.
-    /// - Parameter applied: the last round whose `apply` has returned.
+    /// Checks that reads see the last applied round or a later round.
+    ///
+    /// A read may see a batch whose `apply` is still running, and a later read may then miss that batch. For example,
+    /// an LMDB reader that is preempted as it begins can see a commit before that commit is published, and then see the
+    /// previous commit in its next transaction. Only a batch whose `apply` has returned must stay visible.
+    /// - Parameter applied: returns the last round whose `apply` has returned.
     private static func observe(_ backend: any StorageBackend, _ keys: [Key], applied: () -> UInt64) throws {
         func check(_ key: Key, after round: UInt64, _ version: Version?) throws {
             guard let version else { throw ConformanceFailure("\(key) was missing while batches were applied") }

@@ -40,7 +40,8 @@ extension ConformanceSuite {
     ]
 }
 
-/// Fills a store, closes it and truncates one file. A worker then checks how the backend handles the truncated file.
+/// Fills a store and closes it. Then repeatedly truncates one file in a copy of the store, and has a worker process
+/// check how the backend handles the truncated file.
 private struct TruncatedFiles {
     let store: ConformanceStore
     private let scratch: ScratchDirectory

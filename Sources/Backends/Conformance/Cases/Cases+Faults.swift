@@ -20,8 +20,8 @@ extension ConformanceSuite {
 }
 
 extension ConformanceStore {
-    /// Runs a worker without tracing, in `directory` or else in a new directory.
-    /// - Returns: the worker's marks.
+    /// Runs a worker process without tracing its system calls, in `directory` or else in a new directory.
+    /// - Returns: the marks (progress reports) that the worker wrote.
     @discardableResult
     func runWorker(_ kind: WorkerJob.Kind, in directory: String? = nil) throws -> [Mark] {
         guard let worker = suite.worker else { throw ConformanceSkip("no worker is configured") }

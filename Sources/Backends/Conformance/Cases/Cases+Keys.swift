@@ -1,7 +1,8 @@
 import KVProtocols
 
 extension ConformanceSuite {
-    /// Keys that a backend might misinterpret as a path, an escape, a hidden file, a statement or a terminator.
+    /// Keys that a backend might misinterpret as a path, an escape sequence, a hidden file, an SQL statement or a
+    /// terminator.
     static let hostileKeys: [String] = {
         let awkward = [
             ".", "..", "...", "/", "//", "/etc/passwd", "../../etc/passwd", "a/b", "a/", "/a", "./a", "a/../b",

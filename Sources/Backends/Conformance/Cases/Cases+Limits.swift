@@ -12,7 +12,7 @@ extension ConformanceSuite {
         },
         ConformanceCase("a value of the declared maximum length is stored") { store in
             let key = try Key(String(repeating: "k", count: Key.maximumLength))
-            // No cluster accepts longer values.
+            // The length is capped at 64 MiB, because no cluster accepts longer values.
             var value = [UInt8](repeating: 7, count: min(store.backend.capabilities.maximumValueLength, 64 << 20) - 1)
             value.append(1)
             let record = try store.put(key, value)

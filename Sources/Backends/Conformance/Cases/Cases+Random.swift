@@ -18,8 +18,8 @@ extension ConformanceSuite {
             }
         },
         ConformanceCase("random calls get the answers that a reference in memory gives") { store in
-            // Each script opens a new store. If the backend keeps its data outside its directory, the new store may be
-            // the same as this one, so close this store first.
+            // Each script opens a new store. If the backend keeps its data outside its directory, the new store may
+            // share its data with the case's store, so close the case's store first.
             try store.backend.close()
             let rounds = store.suite.isLong ? 200 : 6
             for round in 0..<UInt64(rounds) {
@@ -91,7 +91,7 @@ extension ConformanceSuite {
     /// Returns the shortest failing script that can be found. It may fail in a different way than `script`.
     public func shrink(_ script: OperationScript) -> OperationScript {
         var shrinker = ScriptShrinker { candidate in
-            // A store that can't even be opened proves nothing about the script.
+            // Failing to open a store does not count as a failure of the script.
             do { return try candidate.failure(in: self) != nil } catch { return false }
         }
         return shrinker.shrink(script)

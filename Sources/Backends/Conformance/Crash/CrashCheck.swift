@@ -1,6 +1,8 @@
 import KVProtocols
 
-/// Opens a store in the state that a power cut left, and checks it against the contract.
+/// Opens a store in the state that a simulated power cut left, and checks it against the backend contract.
+///
+/// A moment is a position between two events of the trace; see `CrashModel.moments`.
 struct CrashCheck {
     let factory: BackendFactory
     let options: [String: OptionValue]
@@ -69,7 +71,8 @@ struct CrashCheck {
         return (before, batchInProgress == nil ? nil : workload.restartBatch)
     }
 
-    /// Checks that the second worker, after the kill, read a state that the first worker had stored.
+    /// For a trace in which one worker process was killed and a second worker reopened its files: checks that the
+    /// second worker read a state that the first worker had stored.
     func checkRecoveredState(isAtomic: Bool) throws {
         guard let moment = model.moments.first(where: { model.recovered(at: $0) != nil }),
             let recovered = model.recovered(at: moment)
@@ -78,7 +81,7 @@ struct CrashCheck {
         try compare(found, guarantee(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
-    /// Checks `found` against the state that must have survived and the interrupted batch.
+    /// Checks that `found` is the state that must have survived, plus a permitted part of the interrupted batch.
     /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
     ///   directory were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(

@@ -1,4 +1,4 @@
-/// Determines which events of a trace a power cut can undo.
+/// Determines which events of a trace (the recorded file system changes of a worker process) a power cut can undo.
 ///
 /// Writes that a barrier (sync) covers survive. Any combination of the other changes to content, lengths and attributes
 /// may be lost, and a write may be torn. Changes to directory entries keep their order, as on a journaling file system:
@@ -57,8 +57,8 @@ struct CrashModel {
 
     func acknowledged(at moment: Int) -> Int { progress[moment].acknowledged }
     func batchInProgress(at moment: Int) -> Int? { progress[moment].batchInProgress }
-    /// The number of workload operations that the second worker found after a kill; `nil` until that worker has
-    /// reported the number.
+    /// In a trace in which a worker was killed and a second worker reopened its files: the number of workload
+    /// operations that the second worker found applied. `nil` until that worker has reported the number.
     func recovered(at moment: Int) -> Int? { progress[moment].recovered }
 
     /// The possible numbers of surviving directory entry changes: at least the durable changes, and at most all changes
@@ -158,8 +158,8 @@ struct CrashState {
     var moment: Int
     /// The number of directory entry changes that survive.
     var names: Int
-    /// The changes among the first `names` that are lost nevertheless, because their directory was not synced. Some
-    /// file systems preserve the order of entry changes only within a directory.
+    /// The event indexes of the directory entry changes, among the first `names`, that are lost nevertheless because
+    /// their directory was not synced. Some file systems preserve the order of entry changes only within a directory.
     var lostOutOfOrder: Set<Int> = []
     var lost: Set<Int> = []
     var torn: [Int: Tear] = [:]

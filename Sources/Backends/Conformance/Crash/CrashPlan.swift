@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Chooses the power cuts to simulate at the moments of a trace: first the likely outcomes, then a random sample of the
-/// rest, up to a limit.
+/// Chooses the power cuts to simulate at the moments (positions between events) of a trace: first the likely outcomes,
+/// then a random sample of the other outcomes, up to a limit.
 struct CrashPlan {
     private let model: CrashModel
     private let bound: Int
@@ -9,11 +9,12 @@ struct CrashPlan {
     private let maximumEvents: Int
     private let subsets: Int
     private let moments: [Int]
-    /// The first event after the kill, if there was one. Earlier directory entry changes may be lost out of order.
+    /// The index of the first event after the first worker was killed, or 0 if no worker was killed. Earlier directory
+    /// entry changes may be lost out of order.
     private let killEvent: Int
     private var random: SplitMix64
-    /// The signatures of the states added so far. States with the same disk image and the same required content are
-    /// checked once.
+    /// The signatures (hashes) of the states added so far. States with the same disk image and the same required
+    /// content have the same signature, and are checked only once.
     private var seen: Set<UInt64> = []
     private var likely: [CrashState] = []
     private var unlikely: [CrashState] = []
@@ -24,7 +25,8 @@ struct CrashPlan {
     init(_ model: CrashModel, seed: UInt64, bound: Int, isLong: Bool, secondLife: ClosedRange<Int>? = nil) {
         self.model = model
         self.bound = bound
-        // Later moments come first, because among equal disk images they have the strictest requirements.
+        // After a kill, later moments come first: only the first of several equal disk images is checked, and the
+        // latest moment has the strictest requirements.
         moments = secondLife.map { $0.reversed() } ?? Array(model.moments)
         killEvent = secondLife?.lowerBound ?? 0
         maximumEvents = isLong ? 40 : 10
@@ -32,7 +34,7 @@ struct CrashPlan {
         random = SplitMix64(seed: seed)
     }
 
-    /// The states to check, simple ones first.
+    /// Returns the states to check, simple states first.
     mutating func states() -> [CrashState] {
         for moment in moments {
             for names in entryChangeCounts(model.entryChangeCounts(at: moment)) { add(moment, names) }
@@ -57,7 +59,7 @@ struct CrashPlan {
         return Array(Set(steps + [range.lowerBound + 1, range.upperBound - 1, range.upperBound])).sorted()
     }
 
-    // MARK: One moment
+    // MARK: The states at one moment
 
     private mutating func add(_ moment: Int, _ names: Int) {
         let files = Set(model.tree(names: names).files.map(\.file))

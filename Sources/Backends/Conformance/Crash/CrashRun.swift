@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Traces a worker that applies a workload, and opens the possible states after power cuts.
+/// Traces the system calls of a worker process that applies a workload. Then reconstructs the disk states that a power
+/// cut could leave, and checks the store in each state.
 struct CrashRun {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
@@ -48,10 +49,10 @@ extension ConformanceSuite {
     }
 }
 
-/// Runs one worker from start to end under an observer.
+/// Runs one worker process to completion, and reports its system calls to an observer.
 enum TracedRun {
     /// Runs the job, and checks how the worker exited.
-    /// - Returns: the worker's marks.
+    /// - Returns: the marks (progress reports) that the worker wrote.
     /// - Throws: `ConformanceFailure` if the worker fails, or exits before finishing its job.
     @discardableResult
     static func run(
@@ -89,7 +90,7 @@ enum TracedRun {
     }
 }
 
-/// Interprets a worker's marks and exit status.
+/// Decides from a worker's marks (progress reports) and exit status whether the worker succeeded.
 enum WorkerOutcome {
     static func check(_ marks: [Mark], _ end: WorkerExit, _ errorOutput: String) throws -> [Mark] {
         for mark in marks {

@@ -1,7 +1,7 @@
 import Glibc
 
-/// Kills a worker at one of its syncs. The next process that opens the files sees the unsynced data, although that data
-/// is not on disk.
+/// Kills a traced worker process at one of its syncs. The next process that opens the files sees the unsynced data,
+/// although that data is not on disk.
 final class KillObserver: TraceObserver {
     let recorder: DiskRecorder
     /// The zero-based number of the sync at which to kill the worker; `nil` to let it finish.

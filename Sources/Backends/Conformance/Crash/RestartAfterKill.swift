@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Kills a worker before a sync reaches the disk, lets a second worker open the same files, and then simulates a power
-/// cut.
+/// Kills a worker process before a sync reaches the disk, lets a second worker open the same files, and then simulates
+/// a power cut.
 ///
 /// The second worker sees everything that the first worker wrote, because that data is in the page cache, although it
 /// may not be on disk. Everything that the second worker reads or acknowledges must survive nevertheless.
@@ -62,10 +62,12 @@ struct RestartAfterKill {
     }
 
     /// Kills the first worker at `point`, runs the second worker, and checks the states after power cuts.
-    /// - Returns: whether there was anything to check.
+    /// - Returns: `false` if nothing was checked, because the worker did not reach `point` or the kill left its trace
+    ///   incomplete.
     private func check(_ point: FaultPoint) throws -> Bool {
         let observer = try runFirstWorker(killedAt: point.number)
-        // The backend's threads may run in a different order this time.
+        // The backend's threads may run in a different order than in the first run, so the kill may not happen, or may
+        // interrupt another thread's change.
         guard observer.hasKilled, observer.isComplete else { return false }
         let recorder = observer.recorder
         let kill = recorder.trace.events.count

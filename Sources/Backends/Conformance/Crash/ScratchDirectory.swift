@@ -15,7 +15,7 @@ final class ScratchDirectory {
 
     deinit { FileTree.remove(path) }
 
-    /// Creates an empty subdirectory, replacing any existing directory of that name.
+    /// Creates an empty subdirectory, replacing any existing directory of that name, and returns its path.
     func empty(_ name: String) throws -> String {
         let directory = "\(path)/\(name)"
         FileTree.remove(directory)
@@ -38,7 +38,7 @@ final class ScratchDirectory {
                 try backend.close()
                 return directory
             } catch {
-                // The backend needs another kind of file system.
+                // The backend does not work in `/dev/shm`, so use the suite's temporary directory.
             }
         }
         return try ScratchDirectory(in: suite.temporaryFolder)

@@ -4,7 +4,8 @@ import KVProtocols
 
 /// A kind of disk or kernel failure, and the system calls that it affects.
 enum FaultKind: String, CaseIterable {
-    /// The disk is full: starting at one call, all calls that need space fail until the backend gives up.
+    /// The disk is full: starting at one call, all calls that need space fail until the backend's current operation
+    /// ends.
     case full
     /// Like `full`, but the first failing write is a short write that stores half of its bytes.
     case cutShort
@@ -43,7 +44,7 @@ enum FaultKind: String, CaseIterable {
 struct FaultPoint {
     /// The zero-based number of the call among those that this kind of fault affects.
     var number: Int
-    /// The worker's current step, as given by its last mark.
+    /// The worker's step at the time of the call, as given by its last mark (progress report).
     var phase: Mark
     var callDescription: String
 
@@ -78,7 +79,7 @@ struct FaultPoint {
 final class FaultObserver: TraceObserver {
     let recorder: DiskRecorder
     private let kind: FaultKind
-    /// The number of the call to fail; `nil` to inject no fault.
+    /// The zero-based number of the call to fail; `nil` to inject no fault.
     private let target: Int?
     /// All calls that could be made to fail.
     private(set) var points: [FaultPoint] = []
@@ -117,7 +118,7 @@ final class FaultObserver: TraceObserver {
         let new = recorder.record(call, result: result)
         // A synchronous write produces two events, and the sync is the second.
         if let point = open.removeValue(forKey: call.thread), !new.isEmpty { syncEvents[point] = new.endIndex - 1 }
-        // Once the backend has given up or succeeded, the disk has space again.
+        // Once the backend's operation has failed or succeeded, the disk has space again.
         if isInjecting, case .mark(let mark)? = new.last {
             switch mark {
             case .rejected, .acknowledged, .opened, .closed, .read: isInjecting = false
@@ -126,8 +127,8 @@ final class FaultObserver: TraceObserver {
         }
     }
 
-    /// The worker's current step, or `nil` if no fault may be injected, as while the worker checks the effect of a
-    /// fault.
+    /// The worker's current step, as given by its last mark (progress report). `nil` if no fault may be injected now,
+    /// for example while the worker checks the effect of a fault.
     private var phase: Mark? {
         for event in recorder.trace.events.reversed() {
             guard case .mark(let mark) = event else { continue }
@@ -141,8 +142,9 @@ final class FaultObserver: TraceObserver {
         return nil
     }
 
-    /// The file that a call affects. `FaultPoint.similarityKey` drops the parts of the path that differ between
-    /// records, so that frequent kinds of calls do not crowd out rare kinds in the sample.
+    /// The path of the file that a call affects, after a space; empty if there is no such file.
+    /// `FaultPoint.similarityKey` drops the parts of the path that differ between records, so that frequent kinds of
+    /// calls do not crowd out rare kinds in the sample.
     private func file(_ call: SystemCall) -> String {
         let directoryEntry: (directory: DiskObject, name: String)?
         switch call.kind {

@@ -1,7 +1,8 @@
 import CTrace
 import KVProtocols
 
-/// Runs a worker once without faults to list its system calls, and then repeatedly with one fault per run.
+/// Tests a backend against one kind of fault. Runs a worker process once without faults to list its system calls, and
+/// then repeatedly with one of those calls failing in each run.
 struct FaultSweep {
     private let store: ConformanceStore
     private let suite: ConformanceSuite
@@ -65,7 +66,7 @@ struct FaultSweep {
     /// - Returns: whether the fault occurred.
     private func checkFault(_ target: FaultPoint) throws -> Bool {
         let (observer, marks) = try runWorker(target: target.number)
-        // The backend's threads may run in a different order this time.
+        // The backend's threads may run in a different order than in the first run, so the target call may not occur.
         guard let injected = observer.injected else { return false }
         store.figures.faults += 1
         guard case .begin(let batch) = injected.phase else { return true }

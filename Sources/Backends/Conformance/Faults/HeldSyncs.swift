@@ -1,16 +1,17 @@
 import Glibc
 import KVProtocols
 
-/// Pauses each sync of a batch until a complete round of reads has run. If reads wait for the sync, both threads block,
-/// and only the worker's own timeout detects the deadlock.
+/// Pauses each sync of a batch until another thread of the worker process has run a complete round of reads. If reads
+/// wait for the sync, both threads block, and only the worker's timeout detects the deadlock.
 final class HoldObserver: TraceObserver {
     private let recorder: DiskRecorder
     private(set) var isHolding = false
     private var isApplying = false
     private var hasRoundStarted = false
-    /// Whether one of the worker's two threads has failed, in which case the other thread must be released.
+    /// Whether one of the worker's two threads (the writer and the reader) has failed, in which case the other thread
+    /// must no longer be paused.
     private var hasFailed = false
-    /// The number of calls that were held.
+    /// The number of syncs that were paused.
     private(set) var count = 0
     private(set) var last = ""
 
@@ -41,7 +42,7 @@ final class HoldObserver: TraceObserver {
     }
 }
 
-/// Tests whether reads continue while `apply` syncs.
+/// Checks that reads continue while `apply` waits for a sync.
 struct HeldSyncs {
     private let store: ConformanceStore
     private let suite: ConformanceSuite

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Operations as lines of text. A batch is `apply` with its operations indented below it:
+/// Converts script steps to and from lines of text. A batch is `apply` with its operations indented below it:
 ///
 ///     apply
 ///       put "key" 1.1.1 0 41*10,42
@@ -168,7 +168,7 @@ enum OperationText {
 }
 
 extension OperationScript: CustomStringConvertible {
-    /// One line for each step and each operation.
+    /// The script as text, with one line for each step and each operation.
     public var description: String { steps.map { OperationText.text($0) }.joined(separator: "\n") }
 
     /// Parses the format of `description`. Skips empty lines and lines that begin with `#`.

@@ -65,7 +65,8 @@ struct ReferenceState: Equatable {
 
     // MARK: Reading a backend
 
-    /// Reads the backend's entire content. Reads each record in every possible way, and compares the results.
+    /// Reads the backend's entire content. Reads each record through scans with and without values, `read` and
+    /// `version`, and compares the results.
     /// - Parameters:
     ///   - keys: keys to read individually, even if scans do not return them.
     ///   - names: the metadata names that may exist in any scope.

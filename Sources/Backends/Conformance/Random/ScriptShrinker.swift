@@ -8,7 +8,7 @@ struct ScriptShrinker {
 
     /// - Parameters:
     ///   - runs: the maximum number of calls of `fails`.
-    ///   - fails: whether a script fails, in any way.
+    ///   - fails: runs a script, and returns whether it fails in any way.
     init(runs: Int = 3_000, fails: @escaping (OperationScript) -> Bool) {
         self.fails = fails
         runsLeft = runs
@@ -43,7 +43,8 @@ struct ScriptShrinker {
         return fails(script)
     }
 
-    /// Removes chunks of decreasing size as long as the script still fails.
+    /// Removes chunks of elements, of decreasing size, as long as the script made from the remaining elements still
+    /// fails.
     private mutating func reduce<Element>(
         _ elements: [Element], _ script: ([Element]) -> OperationScript
     ) -> [Element] {
@@ -68,7 +69,7 @@ struct ScriptShrinker {
 
     // MARK: Simplifying keys, values and requests
 
-    /// Gives keys short names, if the script still fails with them.
+    /// Replaces keys with shorter keys, if the script still fails with them.
     private mutating func simplifyKeys(_ script: inout OperationScript) {
         let keys = Set(script.steps.flatMap(ScriptShrinker.keys)).sorted()
         for (number, key) in keys.enumerated() {

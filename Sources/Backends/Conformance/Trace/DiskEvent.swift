@@ -2,7 +2,7 @@
 /// store's directory.
 typealias DiskObject = Int
 
-/// One change that a traced process made to the files in its directory.
+/// One event of a trace: a change that the traced process made to the files in its directory, a sync, or a mark.
 enum DiskChange {
     case write(DiskObject, offset: Int, bytes: [UInt8])
     case resize(DiskObject, length: Int)
@@ -16,7 +16,7 @@ enum DiskChange {
     /// Swaps the names of two files or directories.
     case exchange(in: DiskObject, name: String, with: DiskObject, otherName: String)
     case remove(in: DiskObject, name: String)
-    /// A barrier, which applies to the events before the index `covers` and makes them durable.
+    /// A sync. Among the events before the index `covers`, it makes those durable that its barrier covers.
     case sync(DiskBarrier, covers: Int)
     case mark(Mark)
 
@@ -38,14 +38,14 @@ enum DiskChange {
     }
 }
 
-/// The data that a call makes durable before it returns.
+/// The scope of a sync: the data that the call makes durable before it returns.
 enum DiskBarrier {
     /// A file's content and length, and its extended attributes if `attributes` is set.
     case file(DiskObject, attributes: Bool)
     /// The entries of a directory.
     case directory(DiskObject)
     case everything
-    /// One synchronous write, as with `O_DSYNC`.
+    /// One synchronous write, as with `O_DSYNC`, identified by the index of its event.
     case event(Int)
 
     /// Whether the barrier makes this change durable. Syncing a file does not cover its directory entries.
@@ -69,7 +69,7 @@ struct DiskTrace {
     /// complete.
     var gaps: [String] = []
 
-    /// A short description of the event.
+    /// A short description of the event at `index`.
     func describe(_ index: Int) -> String {
         func path(_ object: DiskObject) -> String { paths[object] ?? "file \(object)" }
         return switch events[index] {

@@ -105,8 +105,8 @@ extension DiskRecorder {
         appendSync(isDirectory ? .directory(object) : .file(object, attributes: call.kind == .fsync), call)
     }
 
-    /// Returns `nil` if the call syncs nothing in the store's directory, `true` for a synchronous write, and `false`
-    /// for a plain sync.
+    /// Classifies a call as a sync. Returns `true` for a synchronous write, `false` for a sync call such as `fsync`,
+    /// and `nil` if the call syncs nothing in the store's directory.
     func isSync(_ call: SystemCall) -> Bool? {
         switch call.kind {
         case .sync: return false

@@ -1,7 +1,7 @@
 import CTrace
 import Glibc
 
-/// Converts a worker's system calls into a `DiskTrace` of the files in one directory.
+/// Converts a worker process's system calls into a `DiskTrace` of the files in one directory.
 final class DiskRecorder: TraceObserver {
     private struct Identity: Hashable {
         var device: UInt64
@@ -9,11 +9,12 @@ final class DiskRecorder: TraceObserver {
     }
 
     private(set) var trace = DiskTrace()
-    /// While this is set, syncs are not recorded, because the process is killed before they take effect.
+    /// Whether syncs are left out of the trace. Set when the process is being killed before they take effect.
     var ignoresSyncs = false
-    /// The name suffixes of files that are mapped for writing and may be lost completely.
+    /// The name suffixes of memory-mapped files that the backend can recreate, so that their writes need not be traced.
     private let rebuildable: [String]
-    /// The objects by inode. An inode is reused after its file is removed, so each inode maps to its newest object.
+    /// The files and directories by inode. An inode is reused after its file is removed, so each inode maps to its
+    /// newest object.
     private var objects: [Identity: DiskObject] = [:]
     private var entries: [DiskObject: [String: DiskObject]] = [0: [:]]
     private var eventCountAtEntry: [pid_t: Int] = [:]
@@ -39,13 +40,16 @@ final class DiskRecorder: TraceObserver {
         return code == 0 ? Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino)) : nil
     }
 
-    /// The object that a descriptor argument refers to, if it is in the store's directory.
+    /// The file or directory that the call's descriptor argument at `index` refers to; `nil` unless it is in the
+    /// store's directory.
     func object(_ call: SystemCall, _ index: Int) -> DiskObject? {
         DiskRecorder.identity(Tracee(thread: call.thread).path(of: call.descriptor(index))).flatMap { objects[$0] }
     }
 
-    /// Splits a path argument into its parent directory and its last component. Returns `nil` unless the parent is the
-    /// store's directory or one of its subdirectories.
+    /// Splits the call's path argument at `index` into its parent directory and its last component. Returns `nil`
+    /// unless the parent is the store's directory or one of its subdirectories.
+    /// - Parameter base: the index of the argument with the directory descriptor that a relative path starts from;
+    ///   `nil` for the working directory.
     func directoryEntry(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (
         directory: DiskObject, name: String
     )? {
@@ -60,7 +64,7 @@ final class DiskRecorder: TraceObserver {
         return objects[identity].map { ($0, name) }
     }
 
-    /// The existing object that a path argument refers to.
+    /// The existing file or directory that the call's path argument at `index` refers to.
     func existingObject(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObject? {
         directoryEntry(call, path: index, from: base).flatMap { entries[$0.directory]?[$0.name] }
     }

@@ -37,7 +37,7 @@ enum Intervention: Equatable {
     case shorten(Int)
     /// The process is killed before the call (`kill`), or right after it (`killAfterCall`).
     case kill, killAfterCall
-    /// The thread is paused until `TraceObserver.isHolding` is `false`.
+    /// The thread is paused before the call, until `TraceObserver.isHolding` is `false`.
     case hold
 }
 
@@ -47,7 +47,7 @@ protocol TraceObserver: AnyObject {
     /// Called when a system call returns.
     /// - Parameter result: the kernel's return value, which is a negated `errno` on failure.
     func didLeave(_ call: SystemCall, result: Int64)
-    /// Whether held threads stay stopped; queried after each call.
+    /// Whether the threads that `Intervention.hold` has paused must stay paused. Queried after each call.
     var isHolding: Bool { get }
 }
 

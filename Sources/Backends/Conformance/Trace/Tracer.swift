@@ -1,9 +1,9 @@
 import CTrace
 import Glibc
 
-/// Stops every thread of a worker at each system call, passes the call to an observer, and applies the observer's
-/// `Intervention`. Everything runs on one thread, because the kernel accepts ptrace requests only from the thread that
-/// attached.
+/// Stops every thread of a worker process at each system call, passes the call to an observer, and applies the
+/// observer's `Intervention`. Everything runs on one thread, because the kernel accepts ptrace requests only from the
+/// thread that attached.
 final class Tracer {
     private let observer: any TraceObserver
     private var process: pid_t = 0
@@ -69,7 +69,8 @@ final class Tracer {
         check(kv_trace_resume(thread, delivered))
     }
 
-    /// Tolerates `ESRCH`: a thread that has been killed can no longer be controlled, and its exit is reported next.
+    /// Traps if a ptrace request failed. Tolerates `ESRCH`: a thread that has been killed can no longer be controlled,
+    /// and its exit is reported next.
     private func check(_ code: Int32) {
         precondition(code == 0 || code == ESRCH, "ptrace: \(String(cString: strerror(code)))")
     }
@@ -169,7 +170,7 @@ struct Tracee {
         return (descriptor == AT_FDCWD ? "/proc/\(thread)/cwd" : self.path(of: descriptor)) + "/" + path
     }
 
-    /// Position and flags of an open file.
+    /// The position and flags of an open file; `nil` if they cannot be read.
     func status(of descriptor: Int32) -> (position: Int, flags: Int32)? {
         guard let file = fopen("/proc/\(thread)/fdinfo/\(descriptor)", "r") else { return nil }
         defer { fclose(file) }

@@ -19,7 +19,7 @@ public struct ConformanceWorker: Sendable {
         self.arguments = arguments
     }
 
-    /// The current executable as its own worker; `nil` if its path cannot be determined.
+    /// A worker that runs the current executable; `nil` if that executable's path cannot be determined.
     public static var thisProgram: ConformanceWorker? {
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count)
@@ -51,7 +51,7 @@ public struct ConformanceWorker: Sendable {
         sigaddset(&unblocked, SIGALRM)
         pthread_sigmask(SIG_UNBLOCK, &unblocked, nil)
         alarm(job.kind.timeoutSeconds)
-        // Wait until the tracer is attached.
+        // Signal to the parent process that the worker is ready, and wait until any tracer is attached.
         var byte: UInt8 = 1
         guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else {
             exitWithError("the worker has no connection to its parent process")
@@ -78,19 +78,21 @@ public struct ConformanceWorker: Sendable {
     }
 }
 
-/// A progress message that a worker writes, as one line, to `WorkerProcess.markDescriptor`.
+/// A progress report that a worker writes, as one line, to `WorkerProcess.markDescriptor`. In a trace, these marks show
+/// which step of the worker each system call belongs to.
 enum Mark: Equatable {
     /// Written before and after the store is opened.
     case opening, opened
     /// Written before and after the store is closed.
     case closing, closed
-    /// Written before a batch is applied. `acknowledged` follows if `apply` returns, and `rejected` if it throws.
+    /// Written before the batch with this index is applied. `acknowledged` follows if `apply` returns, and `rejected`
+    /// if it throws.
     case begin(Int)
     case acknowledged(Int)
     case rejected(Int, code: String)
     /// Written before and after a round of reads.
     case reading, read
-    /// The reopened store contained the state after this number of the workload's operations.
+    /// The reopened store contained the result of applying this many of the workload's operations.
     case recovered(Int)
     /// The backend violated the contract.
     case failed(String)
