@@ -18,8 +18,8 @@ public struct BackendFactory: Sendable {
     public let describe: Describe
     package private(set) var files = BackendFiles.unknown
 
-    /// Takes the configured options. Throws if the backend is unavailable on this machine, as when its library is
-    /// missing.
+    /// The type of `describe`, which takes the configured options. Throws if the backend is unavailable on this
+    /// machine, as when its library is missing.
     public typealias Describe = @Sendable ([String: OptionValue]) throws(StorageError) -> BackendDescription
 
     /// A factory that only names its options, so their values are not checked until it opens a store.
@@ -127,7 +127,7 @@ extension [String: OptionValue] {
 
 /// The facts about a backend that are available without opening a store.
 public struct BackendDescription: Hashable, Sendable {
-    /// The value of `capabilities.durable`; `nil` if unknown.
+    /// Whether the opened backend would report `capabilities.durable`; `nil` if unknown.
     public var durable: Bool?
     /// All options of a backend in a shared library; `nil` if there is no library or it does not declare them.
     public var libraryOptions: [OptionDeclaration]?
@@ -147,8 +147,8 @@ public struct BackendContext: Sendable {
     /// The cluster's number of partitions. It is the same each time a directory is opened.
     public var partitions: Int
     public var options: [String: OptionValue]
-    /// The highest `ClusterLevel` whose formats a new store may use. It is below the newest level while the cluster can
-    /// still be rolled back to an older release. An existing store keeps its format.
+    /// The highest `ClusterLevel` whose formats a new store may use. This is below the newest level while the cluster
+    /// can still be rolled back to an older release. An existing store keeps its format.
     public var level: Int = ClusterLevel.newest
 
     public init(path: String, partitions: Int, options: [String: OptionValue] = [:]) {

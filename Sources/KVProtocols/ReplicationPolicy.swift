@@ -27,10 +27,10 @@ public struct ReplicationPolicy: Hashable, Sendable, Codable {
 
     public var quorum: Quorum { Quorum(write: write, read: read) }
 
-    /// W(n) = min(W, n).
+    /// The write quorum for a set of n members: W(n) = min(W, n).
     public func writeQuorum(of members: Int) -> Int { quorum.write(of: members) }
 
-    /// R(n) = max(n - W(n) + 1, min(R, n)).
+    /// The read quorum for a set of n members: R(n) = max(n - W(n) + 1, min(R, n)).
     public func readQuorum(of members: Int) -> Int { quorum.read(of: members) }
 
     private enum CodingKeys: String, CodingKey {

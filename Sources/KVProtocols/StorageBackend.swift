@@ -7,8 +7,8 @@
 ///
 /// **Durability:** When `apply` returns, its batch has been synced to disk. A crash leaves all earlier batches and a
 /// prefix of the last batch. With `capabilities.atomicBatches`, the last batch is present entirely or not at all.
-/// Everything that an open backend returns must also be on disk, because callers then discard their own copy. This
-/// includes data from a process that exited before its sync.
+/// Everything that an open backend returns must also be on disk, because callers discard their own copy of data that
+/// they can read back. This also applies to data that an earlier process wrote but did not sync before it exited.
 ///
 /// **Poisoning:** After a failed fsync or commit, every call except `close` throws `.poisoned` until the data directory
 /// is reopened.

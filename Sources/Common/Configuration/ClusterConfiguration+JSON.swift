@@ -18,8 +18,8 @@ extension ClusterConfiguration {
 
     func cluster(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
-        // Omit newer settings that have their defaults: joining nodes inherit this object, and older releases reject
-        // unknown keys.
+        // Omit newer settings that have their default values, because joining nodes inherit this object, and older
+        // releases reject unknown keys.
         let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
         return .members(
@@ -95,8 +95,8 @@ extension RedisConfiguration {
 }
 
 extension BackendConfiguration {
-    /// The names of the options to hide. They include the options that a plugin rejects, which may be misspelled
-    /// secrets.
+    /// The names of the options whose values must be masked. They include the options that a plugin rejects, because
+    /// such an option may be a secret with a misspelled name.
     private func secrets(of factory: BackendFactory) -> Set<String> {
         let declared: Set<String> = factory.secretNames(among: options)
         guard library != nil, options.count > 1, let description = try? factory.describe(options) else {

@@ -34,7 +34,7 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public let verifyReads: Bool
     /// Whether processes without data may create a new cluster.
     package let allowBootstrap: Bool
-    /// Whether nodes with the same zone count as one node for the placement of replicas.
+    /// Whether a partition may have at most one replica in each zone.
     package let isolateZones: Bool
     /// Host names that clients use to reach this cluster in addition to those in its addresses, such as a proxy's name.
     /// They are in lowercase and have no port. Empty by default.
@@ -167,8 +167,8 @@ public struct LimitsConfiguration: Hashable, Sendable {
     public let journalSegmentBytes: Int
     /// The maximum number of concurrent requests; more are rejected with status 503. Defaults to 4096.
     public let maxInflight: Int
-    /// The rate at which the scrub reads the backend, in bytes per second. Each record is charged its size plus 8 KiB.
-    /// Defaults to 4 MiB; 0 disables the scrub.
+    /// The rate at which the scrub (the background check for corruption) reads the backend, in bytes per second. Each
+    /// record counts as its size plus 8 KiB. Defaults to 4 MiB; 0 disables the scrub.
     public let scrubBytesPerSecond: Int
     /// The minimum time from the start of one scrub pass to the next.
     public let scrubInterval: Duration

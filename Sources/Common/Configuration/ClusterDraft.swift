@@ -1,6 +1,7 @@
 internal import KVProtocols
 
-/// The whole configuration during validation. An invalid part is `nil`, and its problem has been reported.
+/// The whole configuration during validation. An invalid setting is `nil`, and its problem has been reported. Settings
+/// keep their location, so that the checks between settings can report it too.
 struct ClusterDraft {
     private(set) var name: Located<String>?
     private(set) var partitions: Located<Int>?
@@ -131,13 +132,14 @@ struct ClusterDraft {
         hosts = ClusterDraft.hosts(fields, &problems)
     }
 
-    /// Reads the replication policy. The default is three replicas, once there are enough nodes, with majority quorums.
-    /// If `replication` is present without `replicas`, the default replica count is capped at the number of nodes in
-    /// the file.
+    /// Reads the replication policy. The default is three replicas with majority quorums, even if the file has fewer
+    /// nodes. If `replication` is present without `replicas`, the default replica count is capped at the number of
+    /// nodes in the file.
     private mutating func readReplication(_ cluster: Fields, _ problems: inout ProblemLog) {
         let keys = ClusterDraft.replicationKeys
         guard let fields = cluster.object("replication", known: keys, &problems) else { return }
-        // `ReplicationPolicy` validates the numbers, with messages that mention all three.
+        // Accept any integer here: `ReplicationPolicy` validates the numbers, with messages that relate them to each
+        // other.
         let anyNumber = Int.min...Int.max
         let standard = ReplicationPolicy.standard.replicas
         let defaultReplicas = cluster.node("replication") == nil ? standard : min(standard, nodeCount ?? .max)
@@ -182,7 +184,7 @@ struct ClusterDraft {
         return hosts.count == list.count ? hosts : nil
     }
 
-    /// Reads the required `name`. It must be a valid host name label, so that it can also name a container or machine.
+    /// Reads the required `name`. The name must be a valid DNS label, so that it can also name a container or machine.
     static func name(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.required("name", &problems) != nil else { return nil }
         let expected = "1 to 63 characters of a-z 0-9 -, with a letter or digit at both ends"

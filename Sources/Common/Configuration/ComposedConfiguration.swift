@@ -56,7 +56,8 @@ package struct ComposedConfiguration {
 }
 
 extension JSONNode {
-    /// Like `set`, but replaces any non-object along the path with an object, which validation then reports.
+    /// Like `set`, but replaces any non-object along the path with an object. Validation then reports that the setting
+    /// has the wrong type.
     fileprivate mutating func setReplacingNonObjects(_ path: [String], to node: JSONNode) {
         var current = self
         for (depth, name) in path.dropLast().enumerated() {

@@ -50,7 +50,8 @@ public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConv
 /// Collects problems while a configuration is checked.
 struct ProblemLog {
     private(set) var problems: [ConfigurationProblem] = []
-    /// The numbers and Booleans that were rejected only because they were written as strings.
+    /// The numbers and Booleans that were rejected only because they were written as strings. Holds each parsed value
+    /// by its origin, so that `ComposedConfiguration` can convert the strings.
     var quotedValues: [Origin: JSONNode.Value] = [:]
 
     mutating func report(_ path: String, _ message: String, at origin: Origin?) {

@@ -1,4 +1,5 @@
-/// A node's control port during validation. A part is `nil` if it is absent, or invalid and already reported.
+/// A node's control port (web console and admin API) during validation. A setting is `nil` if it is absent, or if it is
+/// invalid and its problem has been reported.
 struct ControlPortDraft {
     private(set) var listen: Located<NetworkAddress>?
     private(set) var advertise: Located<NetworkAddress>?
@@ -7,7 +8,8 @@ struct ControlPortDraft {
     static let keys = ["control_listen", "control_advertise", "control_url"]
 
     /// Reads the control port's settings.
-    /// - Parameter node: the node's advertised address, whose host replaces a wildcard.
+    /// - Parameter node: the node's advertised address. If the control port listens on a wildcard address, it
+    ///   advertises this address's host by default.
     init(_ fields: Fields, node: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
         guard Self.keys.contains(where: { fields.node($0) != nil }) else { return }
         listen = ServerDraft.listenAddress("control_listen", fields, &problems)

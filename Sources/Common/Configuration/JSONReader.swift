@@ -157,7 +157,7 @@ struct JSONReader {
         }
     }
 
-    /// The text at this position, for a message.
+    /// Describes the character at `offset`, for the "found …" part of an error message.
     private func found(at offset: Int) -> String {
         guard let byte = bytes[offset...].first else { return "the end of the input" }
         if byte == UInt8(ascii: "/") || byte == UInt8(ascii: "#") { return "a comment, which JSON does not allow" }

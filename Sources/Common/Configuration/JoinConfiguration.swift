@@ -21,13 +21,14 @@ package struct JoinConfiguration {
         if case .array(let nodes) = root.member("nodes")?.value, let first = nodes.first { node = first }
     }
 
-    /// The settings that joining nodes inherit. Backend options are omitted, because they can contain secrets.
+    /// The text of a configuration template with the settings that joining nodes inherit. Backend options are omitted,
+    /// because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
         // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
         var template = JoinConfiguration(cluster: cluster.cluster(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
-        // Older releases reject unknown keys, so omit the newer keys where their values are implied.
+        // Older releases reject unknown keys, so omit each newer key if its default gives the same value.
         let standard: ValueLimits = .standard
         let value: Int = limits.map(\.maxValueBytes).max() ?? standard.ordinary
         let redisValue: Int = limits.map(\.maxRedisValueBytes).max() ?? standard.redis
@@ -145,7 +146,8 @@ package struct JoinConfiguration {
     /// addresses derived from it.
     package var text: String { document.value.printed() + "\n" }
 
-    /// Writes the overrides into `text`, and validates the result.
+    /// Validates the configuration with the overrides applied, and returns it. The overrides also become part of
+    /// `text`.
     package mutating func apply(
         _ overrides: Overrides, knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {

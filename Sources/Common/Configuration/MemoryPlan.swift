@@ -1,7 +1,7 @@
 /// Divides `limits.memory_bytes` among the memory pools of a process. All sizes are in bytes.
 ///
-/// Each pool has its own limit, so that one kind of client cannot starve another kind, and so that a request that the
-/// control port forwards to its own node does not compete with itself.
+/// Each pool has a separate limit, so that one kind of client cannot starve another. Each HTTP port has separate pools,
+/// so that a request that the control port forwards to the same node does not compete with itself for memory.
 package struct MemoryPlan: Hashable, Sendable {
     /// The parts of a process that use memory.
     package struct Demand: Hashable, Sendable {
@@ -13,7 +13,7 @@ package struct MemoryPlan: Hashable, Sendable {
 
         package static let controller = Demand(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
 
-        /// The maximum size of the write buffer, which accepts peers' records up to twice its limit.
+        /// The maximum size of the write buffer, which accepts records from peers until it holds twice `overlayBytes`.
         var writeBufferBytes: Int { 2 * overlayBytes }
         var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytes }
         package var minimumBytes: Int { total(\.minimum) }
@@ -32,12 +32,12 @@ package struct MemoryPlan: Hashable, Sendable {
         static let requests = Pool(minimum: 16 << 20, standard: 512 << 20)
         static let responses = Pool(minimum: 16 << 20, standard: 256 << 20)
         static let backups = Pool(minimum: 16 << 20, standard: 512 << 20)
-        /// The buffers of a Redis listener. The minimum holds the largest transaction or the largest reply of one
-        /// connection.
+        /// The buffers of a Redis listener. The minimum is large enough for the largest transaction or the largest
+        /// reply of one connection.
         static let redisBuffers = Pool(minimum: 160 << 20, standard: 256 << 20)
     }
 
-    /// The working memory of one Redis database's leader, which runs one request at a time, plus the heap of its
+    /// The working memory of one Redis database on its leader, which runs one request at a time, plus the heap of one
     /// script.
     private static let redisWorkBytes = (256 + 64) << 20
 
@@ -51,8 +51,8 @@ package struct MemoryPlan: Hashable, Sendable {
 
     /// Sizes the pools for `demand`.
     /// - Parameters:
-    ///   - configured: `memory_bytes`. The default leaves half of the machine's memory for unbudgeted use and the page
-    ///     cache.
+    ///   - configured: the value of `memory_bytes`, if set. The default leaves half of the machine's memory for the
+    ///     page cache and for allocations outside the pools.
     ///   - machineBytes: the container's limit or the physical memory; `nil` if unknown.
     package init(_ demand: Demand, configured: Int?, machineBytes: Int?) {
         let (minimum, standard) = (demand.minimumBytes, demand.standardBytes)

@@ -1,6 +1,6 @@
 internal import KVProtocols
 
-/// One element of `nodes` during validation. An invalid part is `nil`, and its problem has been reported.
+/// One element of `nodes` during validation. An invalid setting is `nil`, and its problem has been reported.
 struct NodeDraft {
     private(set) var name: Located<String>?
     private(set) var server: ServerDraft
@@ -70,8 +70,8 @@ extension NodeDraft {
 
     private static let mebibyte = 1 << 20
 
-    /// Reads `limits`. The default sizes are derived from `max_value_bytes`, so that raising that limit alone is
-    /// enough.
+    /// Reads `limits`. The default sizes are derived from `max_value_bytes`, so that a user can raise that limit
+    /// without adjusting the others.
     private static func limits(
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {

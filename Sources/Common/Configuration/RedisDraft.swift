@@ -1,4 +1,4 @@
-/// One of a node's Redis listeners during validation. An invalid part is `nil`, and its problem has been reported.
+/// One of a node's Redis listeners during validation. An invalid setting is `nil`, and its problem has been reported.
 struct RedisDraft {
     let listen: Located<NetworkAddress>?
     let advertise: Located<NetworkAddress>?
@@ -7,8 +7,8 @@ struct RedisDraft {
 
     static let keys = ["listen", "advertise", "database", "timeout_ms"]
     static let maximumListeners = 16
-    /// The lowest value limit that a Redis listener supports. The pages of collections are stored as values, so they
-    /// must fit `max_value_bytes`.
+    /// The lowest value size limit that a Redis listener supports. Redis collections are stored in pages, each of which
+    /// is one value and must fit `max_value_bytes`.
     static let minimumValueBytes = 65_536
     static let defaultScriptTimeoutMilliseconds: Int = 5_000
 

@@ -1,7 +1,7 @@
 internal import KVProtocols
 
-/// The settings common to the controller and a node, during validation. An invalid part is `nil`, and its problem has
-/// been reported.
+/// The settings common to the controller and a node, during validation. An invalid setting is `nil`, and its problem
+/// has been reported.
 struct ServerDraft {
     let path: String
     let origin: Origin

@@ -8,7 +8,7 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let always: Condition = "always"
         /// The node's machine is available, with or without its data directory.
         package static let canReturn: Condition = "can_return"
-        /// Like `canReturn`, and the operator stops the node's process first.
+        /// The node's machine is available, and the operator stops the node's process first.
         package static let canReturnAsNew: Condition = "can_return_as_new"
         package static let hasDirectory: Condition = "has_directory"
         package static let lostDirectory: Condition = "lost_directory"
@@ -19,9 +19,9 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let existingCluster: Condition = "existing_cluster"
         package static let isMember: Condition = "is_member"
         package static let isNotMember: Condition = "is_not_member"
-        /// The operator chooses to keep the other branch of a diverged cluster.
+        /// The cluster has split into two diverged branches, and the operator chooses to keep the other branch.
         package static let keepOther: Condition = "keep_other"
-        /// The nodes are stopped, and the operator accepts the plan.
+        /// The nodes are stopped, and the operator accepts the recovery plan.
         package static let areStopped: Condition = "are_stopped"
         /// The nodes were restored from copies, or dropped by an earlier recovery.
         package static let areOutdated: Condition = "are_outdated"

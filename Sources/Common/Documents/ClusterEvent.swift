@@ -24,7 +24,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let nodeUndrained: Kind = "node_undrained"
         package static let nodeDrained: Kind = "node_drained"
         package static let nodeRemoved: Kind = "node_removed"
-        // The following kinds require level 6. Level 5 binaries cannot read them, and never receive them.
+        // The following kinds require cluster level 6. Level 5 binaries cannot read them, and never receive them.
         package static let policyChanged: Kind = "policy_changed"
         /// The cluster level was raised, so binaries of the previous release are now rejected.
         package static let upgraded: Kind = "upgraded"

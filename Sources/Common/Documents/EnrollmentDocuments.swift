@@ -48,7 +48,7 @@ package struct TokensDocument: Codable, Hashable, Sendable {
     }
 
     package var tokens: [Token]
-    /// The processes that have not confirmed that they applied and saved these tokens.
+    /// The processes that have not yet confirmed that they have applied and saved these tokens.
     package var lagging: [String]
     /// The new secret, only in the response to `POST`.
     package var token: String?

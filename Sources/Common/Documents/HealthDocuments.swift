@@ -45,10 +45,10 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var mapEpoch: UInt64
     package var nodes: Nodes
     package var partitions: PartitionCountsDocument
-    /// The nodes that failed together and raised an alarm. No replicas move until they return or the alarm is
-    /// acknowledged.
+    /// The nodes whose simultaneous failure raised the mass failure alarm. No replicas move until these nodes return or
+    /// an operator acknowledges the alarm.
     package var alarm: [String]?
-    /// Whether the controller can store its state. Absent only in responses of unpublished releases.
+    /// Whether the controller can store its state. Every published release sends this field.
     package var storable: Bool?
     /// Whether repairs are suspended until an operator runs `kv recover`. Level 5 releases do not send it.
     package var recoveryNeeded: Bool?
@@ -162,7 +162,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var controller: String?
     package var mapEpoch: UInt64
     package var backend: String
-    /// See `NodeDocument.backendName`.
+    /// The name that the backend reports, which for a plugin differs from the configured type in `backend`.
     package var backendName: String?
     package var partitions: Partitions
     package var peers: Peers

@@ -36,7 +36,7 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
     /// The value after an increment; otherwise absent.
     package var value: String?
     package var version: String
-    /// The number of replicas that had the write on disk, and the number that was required.
+    /// The number of replicas that had the write on disk. `required` is the number that the write needed.
     package var acks: Int
     package var required: Int
     /// A trace of the write. Present only if the client requested it.
@@ -46,8 +46,8 @@ package struct WriteResultDocument: Codable, Hashable, Sendable {
     package struct Path: Codable, Hashable, Sendable {
         package var asked: String
         package var leader: String
-        /// The time from the write's arrival to its commit, in milliseconds. This and `members` are known only if the
-        /// client sent the write directly to the leader.
+        /// The time from the write's arrival to its commit, in milliseconds. This field and `members` are present only
+        /// if the client sent the write directly to the leader.
         package var chosenMs: Double?
         package var members: [Member]?
 
@@ -142,7 +142,7 @@ package struct BatchResultsDocument: Codable, Hashable, Sendable {
         package var code: String?
         package var acked: Int?
         package var outcome: String?
-        /// Only in the response to `POST /session`.
+        /// The receipt that the client must send to renew or delete a session. Only in the response to `POST /session`.
         package var receipt: String?
 
         private enum CodingKeys: String, CodingKey {

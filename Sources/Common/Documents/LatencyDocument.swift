@@ -19,7 +19,8 @@ package struct LatencyDocument: Codable, Hashable, Sendable {
     }
 
     package var windowMs: UInt64
-    /// Each summary is absent if no such operation completed in the window.
+    /// The latency of the backend's commits. Like the other summaries, it is absent if no such operation completed in
+    /// the window.
     package var commit: Summary?
     package var read: Summary?
     package var journalSync: Summary?

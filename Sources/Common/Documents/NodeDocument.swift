@@ -51,16 +51,17 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var weight: Int
     /// The type in the node's configuration, such as `lmdb` or `plugin`.
     package var backend = ""
-    /// The backend's own name, which for a plugin differs from `backend`. Older releases don't send it.
+    /// The name that the backend reports, which for a plugin differs from `backend`. Older releases don't send it.
     package var backendName: String?
     package var backendChange: BackendChangeDocument?
-    /// `true` if a compaction would move the data to a better disk format; otherwise absent.
+    /// `true` if a compaction would convert the data to a better disk format; otherwise absent.
     package var gainsFromMigration: Bool?
     package var keys: UInt64 = 0
     package var bytesOnDisk: UInt64 = 0
     /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
     package var bytesReusable: UInt64?
-    /// The space that the journal and the reserves use, in addition to `bytesOnDisk`. Absent for older nodes.
+    /// The disk space that the journal and the reserve for a full disk use, in addition to `bytesOnDisk`. Absent for
+    /// older nodes.
     package var bytesReserved: UInt64?
     /// The node's recent storage latencies. Absent for older nodes, for nodes that are down, and in the first seconds
     /// after a start.
@@ -80,8 +81,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var version = ""
     /// The partitions of which the node has a replica; absent in `GET /nodes`.
     package var partitions: [Int]?
-    /// The number of quarantines since the node started. This counter and `verificationMismatches` are absent until the
-    /// node detects corruption.
+    /// The number of times that a replica was quarantined as corrupt since the node started. This counter and
+    /// `verificationMismatches` are absent until the node detects corruption.
     package var quarantines: UInt64?
     package var verificationMismatches: UInt64?
 

@@ -109,7 +109,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         package var state: State
         package var mapEpoch: UInt64?
         package var keys: UInt64?
-        /// Set for a silent node if a process without data is running under its name. That process can stay up.
+        /// Set if the node is `silent`, but a process without data is running under its name. The operator need not
+        /// stop that process.
         package var empty: Bool?
 
         package init(name: String, state: State, mapEpoch: UInt64? = nil, keys: UInt64? = nil) {
@@ -140,15 +141,15 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var lost: [Int]?
     /// Partitions that have every acknowledged write, but too few intact replicas for a quorum. Absent if empty.
     package var withoutQuorum: [Int]?
-    /// Nodes that must be stopped, because they could still serve these partitions or run a controller.
+    /// The nodes that must be stopped, because they could still serve the recovered partitions or run a controller.
     package var nodesToStop: [String]
-    /// An ID derived from the data losses and the nodes to stop, so that a request can be limited to this plan. Since
-    /// 0.5.0.
+    /// The plan's ID, derived from the data losses and the nodes to stop. A request that gives this ID runs only if the
+    /// plan is unchanged. Since 0.5.0.
     package var plan: String?
-    /// The nodes that know that an earlier recovery has dropped them. Absent if empty.
+    /// The nodes that know that an earlier recovery has dropped them from the cluster. Absent if empty.
     package var leftBehind: [String]?
-    /// The assumption on which the statement about data loss depends. Absent if loss is already expected in every
-    /// partition.
+    /// The assumption under which this document's account of data loss holds, as text for the operator. Absent if loss
+    /// is already expected in every partition.
     package var assumption: String?
     package var advice: [AdviceDocument]?
 
@@ -218,7 +219,7 @@ package struct AcknowledgedDocument: Codable, Hashable, Sendable {
 /// asynchronously.
 package struct AcceptedDocument: Codable, Hashable, Sendable {
     package var node: String
-    /// `drain`, `undrain`, `remove`, `hand-over` or `compact`.
+    /// The action that was accepted: `drain`, `undrain`, `remove`, `hand-over` or `compact`.
     package var accepted: String
 
     package init(node: String, accepted: String) {

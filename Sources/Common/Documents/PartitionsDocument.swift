@@ -20,7 +20,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         @OrNull package var previous: [String]?
         /// `nil` (null) while the partition has no leader.
         @OrNull package var leader: String?
-        /// Whether the leader knows the chosen record of every key, under the newest membership.
+        /// Whether the leader has learned the chosen (committed) record of every key, under the newest membership.
         package var synced: Bool
         /// Members known to lag behind.
         package var lagging: [String]
@@ -31,7 +31,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var progress: Progress?
         /// The number of members that must store a write. This and `readQuorum` are absent if both are majorities.
         package var writeQuorum: Int?
-        /// The number of members that must respond to a read. A write needs as many responses.
+        /// The number of members that must respond to a read. A write also needs at least this many members to respond.
         package var readQuorum: Int?
         /// Whether reads succeed; `writes` is the same for writes. Older releases omit `reads`, `writes` and
         /// `redundancy`.

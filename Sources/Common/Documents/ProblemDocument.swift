@@ -6,7 +6,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     package var detail: String?
     /// A stable error code; absent if the response came from another kind of server.
     package var code: String?
-    /// The number of members that must have a write on disk, and the number that are known to have it.
+    /// The number of members that must have the write on disk. `acked` is the number that are known to have it.
     package var required: Int?
     package var acked: Int?
     /// The outcome of a write: `not_applied` or `unknown`.

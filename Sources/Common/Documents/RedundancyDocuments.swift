@@ -1,7 +1,7 @@
 // The current redundancy and fault tolerance of a partition, or of a cluster's weakest partition.
 
 package struct RedundancyDocument: Codable, Hashable, Sendable {
-    /// The number of working replicas that are not known to lack a record.
+    /// The number of working replicas that are not known to be missing any record.
     package var copies: Int
     /// The number of additional node failures that reads and writes would survive, regardless of which nodes fail.
     package var nodeFailures: Int
@@ -21,7 +21,7 @@ package struct RedundancyDocument: Codable, Hashable, Sendable {
     }
 }
 
-/// The numbers of partitions in which reads and writes fail.
+/// The number of partitions in which reads fail, and the number in which writes fail.
 package struct UnavailableDocument: Codable, Hashable, Sendable {
     package var reads: Int
     package var writes: Int

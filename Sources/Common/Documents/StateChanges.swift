@@ -10,8 +10,11 @@ package struct StateChanges: Codable, Hashable, Sendable {
     /// All groups of moves in progress, not only those that changed.
     package var work: [PartitionsDocument.Work]?
 
-    /// Computes the differences between two states. `old` and `new` must both be results of `withoutTimes`. `timed` is
-    /// the same state as `new`, including its times.
+    /// Computes the differences between two states.
+    /// - Parameters:
+    ///   - old: the previous state, as `withoutTimes` returns it.
+    ///   - new: the current state, as `withoutTimes` returns it.
+    ///   - timed: the current state with its times, from which the changed entries are taken.
     package init(from old: StateDocument, to new: StateDocument, withTimes timed: StateDocument) {
         if old.health != new.health { health = timed.health }
         if old.work != new.work { work = timed.work }

@@ -1,7 +1,9 @@
-/// The cluster level is the version of all wire and disk formats. It is a single number in the cluster map.
+/// The cluster level (the manual's "cluster version") is the version of all wire and disk formats. It is a single
+/// number in the cluster map.
 ///
-/// A binary reads every level from `oldest` to `newest`, and sends and writes the level in the map. Two releases can
-/// therefore run together, and a rollback to the older one is possible until `kv upgrade finish` raises the level.
+/// A binary reads every level from `oldest` to `newest`, and sends and writes the formats of the level in the map. Two
+/// releases can therefore run together, and a rollback to the older release is possible until `kv upgrade finish`
+/// raises the level.
 public enum ClusterLevel {
     /// The level of maps, heartbeats and data directories that do not specify one.
     public static let oldest = 5
@@ -11,25 +13,27 @@ public enum ClusterLevel {
     public static let pieces = 6
     /// The first level at which a node that has no link to a leader can send operations through a peer.
     public static let detours = 6
-    /// The first level at which the JSON form of a value has its own `ETag`. Older nodes would not recognize that tag
-    /// in `If-Match`.
+    /// The first level at which the JSON form of a value has a different `ETag` than its raw form. Older nodes would
+    /// not recognize that tag in `If-Match`.
     public static let formTags = 6
     /// The first level with transactions, and therefore with transaction records (`Register`).
     public static let transactions = 7
-    /// The first level at which a second replica confirms versions, and backends hold a manifest of all partitions.
+    /// The first level at which a second replica confirms a record's version, and backends hold a manifest of all
+    /// partitions.
     public static let verification = 8
     /// The first level at which nodes remember each other's journal positions.
     package static let journalMarks = 8
     /// The first level at which idle peer connections carry fewer pings.
     package static let quietLinks = 8
-    /// The first level at which the map can have a system partition.
+    /// The first level at which the map can have a system partition, which stores the embedded controller's state.
     package static let embeddedController = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8
     /// The first level at which transactions carry a read limit, and replicas with a full disk accept transactions that
     /// only delete.
     public static let transactionLimits = 8
-    /// The first level at which nodes deliver requests to a partition's application, such as a Redis database.
+    /// The first level at which nodes deliver requests to an application that runs on a partition's leader, such as a
+    /// Redis database.
     package static let applications = 8
     /// The first level at which `sqlite` keeps its records in a rowid table.
     package static let sqliteRowids = 9
@@ -37,15 +41,17 @@ public enum ClusterLevel {
     package static let compaction = 9
     /// The first level at which every controller supports `isolate_zones`.
     package static let zoneIsolation = 9
-    /// The first level at which the map can invalidate the earlier certificates for a node name.
+    /// The first level at which the map can invalidate the certificates that were issued for a node name before a given
+    /// date (`NodeInfo.certifiedSince`).
     package static let certificateDates = 9
-    /// The first level at which members store a transaction's writes from their transaction record.
+    /// The first level at which replicas take a transaction's writes from their copy of the transaction record, so that
+    /// the leader sends only a short `apply` message.
     package static let applyMarkers = 9
     /// The first level at which watchers do not see the renewals of sessions.
     package static let silentRenewals = 10
     /// The first level at which a leader can keep the expiry of the value that a put replaces.
     package static let keptExpiry = 10
-    /// The first level at which a node accepts pings before a peer's greeting.
+    /// The first level at which a node accepts full-size pings before a peer's handshake.
     package static let largePings = 10
     /// The highest level that this binary supports.
     public static let newest = 10

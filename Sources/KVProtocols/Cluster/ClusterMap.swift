@@ -8,8 +8,8 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     public var epoch: UInt64
     /// The desired replication factor, and the quorum sizes for new memberships.
     public var policy: ReplicationPolicy
-    /// The policy for memberships that predate level 6, and so have no quorum sizes of their own. If `nil`, `policy`
-    /// applies.
+    /// The policy for memberships that predate cluster level 6, and so have no quorum sizes of their own. If `nil`,
+    /// `policy` applies.
     public var formerPolicy: ReplicationPolicy?
     /// The cluster level, which only increases. See `ClusterLevel`.
     public var level: Int
@@ -18,11 +18,13 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     /// The membership of each partition, indexed by partition number. The count is a power of two, and is fixed for the
     /// life of the cluster.
     public var partitions: [Membership]
-    /// The membership of the system partition; `nil` with a separate controller.
+    /// The membership of the system partition, which stores the embedded controller's state; `nil` with a separate
+    /// controller.
     package var system: Membership?
     /// The controller's encoded initial state. Present only in a map that creates the system partition.
     package var seed: String?
-    /// The nodes that recoveries have dropped. A node stays listed until its name rejoins or is removed.
+    /// The nodes that a disaster recovery (`kv recover`) has excluded from the cluster. A node stays listed until a
+    /// node with that name rejoins, or the name is removed.
     package var dropped: [NodeInfo]?
 
     public init(
@@ -93,7 +95,8 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     /// The `host:port` at which peers reach the node.
     public var peerAddress: String
     public var incarnation: UInt64
-    /// The last boot counter that the controller has seen. A node that presents a lower counter has been rolled back.
+    /// The last boot counter (`NodeIdentity.boot`) that the controller has seen. If the node presents a lower counter,
+    /// its data directory has been rolled back.
     public var boot: UInt64
     /// The node's failure domain. A partition's replicas are placed in different zones if there are enough zones. If
     /// empty, the node is in a zone of its own.
@@ -103,10 +106,10 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     /// The `host:port` of the node's admin API, if it can run the embedded controller.
     package var controlAddress: String?
     /// The earliest valid issue time for this node's certificates, in seconds since 1970. An earlier certificate for
-    /// this name belongs to a removed node or an unused invitation. Unlike a fingerprint, a date admits renewed
-    /// certificates without involving the controller.
+    /// this name belongs to a removed node or an unused invitation. The map stores a date instead of a fingerprint, so
+    /// that a renewed certificate is accepted without involving the controller.
     package var certifiedSince: Int?
-    /// How the node is started. Absent for releases before 0.5.0.
+    /// The node's data directory and command line. Absent for releases before 0.5.0.
     package var launch: NodeLaunch?
 
     public init(

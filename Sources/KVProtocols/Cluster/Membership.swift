@@ -8,12 +8,13 @@ public struct Membership: Hashable, Sendable, Codable {
     public var epoch: UInt64
     /// The members in order of preference. The first is the preferred leader.
     public var members: [NodeID]
-    /// The previous members while a move is in progress. Every quorum must then be reached in both sets.
+    /// The previous members during a move, which is a change from one member set to another. Every quorum must then be
+    /// reached in both sets (joint consensus).
     public var previous: [NodeID]?
     /// The epoch at which each node of `members` and `previous` joined, sorted by node ID. If a node's join epoch is
     /// newer than the last membership that the node knew, the node first wipes its replica of the partition.
     public var joined: [Joined]
-    /// The quorum sizes for `members`. `nil` below level 6, where the cluster's policy applies.
+    /// The quorum sizes for `members`. `nil` below cluster level 6, where the cluster's policy applies.
     public var quorum: Quorum?
     /// The quorum sizes for `previous`. Changing the sizes is also a move, during which the old sizes apply to the
     /// previous set.
@@ -62,7 +63,7 @@ public struct Membership: Hashable, Sendable, Codable {
         previous.map { members.count < $0.count && members.allSatisfy($0.contains) } ?? false
     }
 
-    /// Whether the membership has its own quorum sizes, which level 5 binaries do not support.
+    /// Whether the membership has its own quorum sizes, which binaries of cluster level 5 do not support.
     public var isSized: Bool { quorum != nil || previousQuorum != nil }
 
     /// All nodes of both sets without duplicates: `members` in order, followed by the remaining previous members.
@@ -126,10 +127,11 @@ extension Membership {
     /// changes. During a move, only the new set may change; the previous set is fixed.
     ///
     /// Reverting to the previous members also restores their quorum sizes, because only that set was active throughout.
-    /// A recovery cannot be reverted, because a chosen record may exist on only one replica until the move completes.
+    /// A move that a disaster recovery started (`Quorum.recovery`) cannot be reverted, because a chosen record may
+    /// exist on only one replica until the move completes.
     /// - Parameters:
     ///   - target: the nodes that should replicate the partition.
-    ///   - wanted: the quorum sizes for `target`; `nil` keeps those of `members`.
+    ///   - wanted: the quorum sizes for `target`; `nil` keeps the quorum sizes of `members`.
     public func moving(to target: [NodeID], quorum wanted: Quorum? = nil) -> Membership? {
         let next = epoch + 1
         func joinedEpochs(_ nodes: [NodeID]) -> [Joined] {
@@ -156,7 +158,8 @@ extension Membership {
     /// The next membership after the new members in `full` have run out of disk space; `nil` if the move cannot proceed
     /// without them.
     ///
-    /// An ordinary move is reverted. A recovery cannot be reverted, so it continues with the remaining members.
+    /// An ordinary move is reverted. A move that a disaster recovery started cannot be reverted, so it continues with
+    /// the remaining members.
     package func withoutNewcomers(_ full: Set<NodeID>) -> Membership? {
         guard let previous, let previousQuorum, newcomers.contains(where: full.contains) else { return nil }
         guard previousQuorum == .recovery else { return moving(to: previous) }
@@ -164,7 +167,8 @@ extension Membership {
         return rest.contains(where: previous.contains) ? moving(to: rest) : nil
     }
 
-    /// The same members with explicit quorum sizes, for a cluster that reaches level 6.
+    /// Returns a membership with the same members and the explicit quorum sizes of `policy`, for a cluster that reaches
+    /// level 6.
     public func sized(by policy: ReplicationPolicy) -> Membership {
         guard quorum == nil else { return self }
         var sized = self

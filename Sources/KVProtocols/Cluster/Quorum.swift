@@ -6,8 +6,8 @@ public struct Quorum: Hashable, Sendable, Codable {
     public var write: Int
     public var read: Int
 
-    /// The quorum for a set whose replicas date from different points in time. An acknowledged write may be on only one
-    /// member, so a read needs a response from all of them.
+    /// The quorum that a disaster recovery uses for a set whose replicas date from different points in time. An
+    /// acknowledged write may be on only one member, so a read needs a response from every member.
     public static let recovery = Quorum(write: 1, read: 255)
 
     /// Values below 1 are raised to 1.
@@ -16,12 +16,13 @@ public struct Quorum: Hashable, Sendable, Codable {
         self.read = max(1, read)
     }
 
-    /// W(n) = min(W, n).
+    /// The write quorum for a set of n members: W(n) = min(W, n).
     public func write(of members: Int) -> Int { min(write, members) }
 
-    /// R(n) = max(n - W(n) + 1, min(R, n)).
+    /// The read quorum for a set of n members: R(n) = max(n - W(n) + 1, min(R, n)).
     public func read(of members: Int) -> Int { max(members - write(of: members) + 1, min(read, members)) }
 
-    /// The number of members needed to elect a leader and to commit its writes.
+    /// The number of members that is both a read and a write quorum, as needed to elect a leader and to commit its
+    /// writes.
     public func both(of members: Int) -> Int { max(write(of: members), read(of: members)) }
 }

@@ -3,11 +3,11 @@ package enum CounterRange {
     /// The exclusive upper limit for counters in messages. It ensures that adding to a received counter cannot
     /// overflow.
     package static let limit: UInt64 = 1 << 62
-    /// The highest value to which a counter may jump. Beyond it, a counter advances only in small steps, so one bad
-    /// message cannot exhaust the range. No real cluster reaches this value: a restore raises ballots to at most 2^61,
-    /// and a recovery adds at most 10^12.
+    /// The highest value to which one message may raise a counter by any amount. Above this value, a counter advances
+    /// only in small steps, so one bad message cannot exhaust the range. No real cluster reaches this value: a restore
+    /// raises ballots to at most 2^61, and a recovery adds at most 10^12.
     package static let plausibleLimit: UInt64 = 3 << 60
-    /// The equivalent of `plausibleLimit` for node IDs, to which a recovery adds about a million.
+    /// The equivalent of `plausibleLimit` for node IDs. A recovery advances the IDs by about a million.
     package static let plausibleNodeLimit = NodeID(1 << 31)
     /// The end of the year 9999, in seconds since 1970. Later times cannot be formatted.
     package static let maximumUnixSeconds: UInt64 = 253_402_300_799
@@ -40,8 +40,9 @@ private enum Limit {
 }
 
 extension Heartbeat {
-    /// Validates the ranges of all fields. Call this on every decoded heartbeat. Statistics are clamped instead of
-    /// rejected, because they are estimates, and a wrong estimate must not cost a node its membership. O(size).
+    /// Validates the ranges of all fields, and returns the heartbeat with its statistics clamped. Call this on every
+    /// decoded heartbeat. Statistics are clamped instead of rejected, because they are estimates, and a wrong estimate
+    /// must not get a node removed from the cluster. O(size).
     package func checked() throws(RangeError) -> Heartbeat {
         try RangeError.require("boot or durable", counters: boot, durable)
         try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)

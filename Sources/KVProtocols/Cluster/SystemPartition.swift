@@ -7,11 +7,12 @@ package protocol SystemPartition: Sendable {
     /// Runs a request. Blocks for up to a few seconds, so it must not be called on an event loop.
     func run(_ request: SystemRequest) -> SystemResponse
 
-    /// Records the sender's peer address. If all addresses change, the nodes must connect to each other before a map
-    /// can list the new addresses.
+    /// Records the peer address of the heartbeat's sender. If the addresses of all nodes change, the nodes must connect
+    /// to each other before a map can list the new addresses.
     func recordPeerAddress(_ heartbeat: Heartbeat)
 
-    /// Records a member's report that a recovery has dropped this node, which then stops voting. See `LeftBehind`.
+    /// Records that the member `witness` has reported that a disaster recovery excluded this node from the cluster.
+    /// This node then stops voting. See `LeftBehind`.
     func recordDrop(of node: NodeID, by witness: NodeID)
 }
 
@@ -47,14 +48,15 @@ package enum SystemRequest: Sendable {
     case read(Int)
     /// Reads this replica, whose record may be stale or uncommitted.
     case readLocally(Int)
-    /// Compare-and-swap: writes the record only if it has this version.
+    /// Compare-and-swap: writes the value to the numbered record only if the record has this version.
     case swap(Int, [UInt8], Version)
     /// Writes the record if it is absent and this node leads under this ballot. A recovery makes all records absent
     /// again, so absence alone would not fence an old controller.
     case create(Int, [UInt8], Ballot)
 
-    /// The value of a record whose first write was never committed, because the partition cannot store a tombstone.
-    /// It is an empty JSON list, which is how every release reads absent positions and events.
+    /// The value of a record whose first write was never committed. It stands in for a tombstone, which this partition
+    /// cannot store. The value is an empty JSON list, which every release reads as "no journal positions" or "no
+    /// events".
     package static let emptyValue: [UInt8] = Array("[]".utf8)
     package static let maximumRecords = 16
     package static let maximumValueLength = 32 << 20

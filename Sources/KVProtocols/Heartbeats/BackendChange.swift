@@ -2,7 +2,8 @@
 package struct BackendChange: Hashable, Sendable, Codable {
     package enum State: String, Hashable, Sendable, Codable { case running, finished, failed }
 
-    /// Distinguishes this change from other changes on the node. For a compaction, it is the number of the request.
+    /// Distinguishes this change from other changes on the node. For a compaction, this is the number in
+    /// `HeartbeatReply.compaction`.
     package var id: UInt64
     package var from: String
     package var to: String

@@ -1,23 +1,24 @@
 /// A series of valid requests that have failed on one node for the same cause. Times are in milliseconds.
 package struct FailedRequests: Hashable, Sendable, Codable {
-    /// The component for which the requests were waiting. Not an enum, so that a cause from a later release still
-    /// decodes.
+    /// What the failed requests were waiting for. In the values below, `node` is `FailedRequests.node`. Not an enum, so
+    /// that a cause from a later release still decodes.
     package struct Cause: RawRepresentable, Hashable, Sendable, Codable {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
         /// The disk or the backend of `node`.
         package static let storage = Cause(rawValue: "storage")
-        /// The vote of `node`, which is late because of its disk or the link to it.
+        /// The vote of `node`, which is delayed by that node's disk or by the connection to that node.
         package static let replica = Cause(rawValue: "replica")
         /// The response of `node`, to which the requests were forwarded.
         package static let link = Cause(rawValue: "link")
-        /// A leader with a quorum, in partitions of which `node` is a replica.
+        /// A leader that has a quorum. The affected partitions have a replica on `node`.
         package static let leader = Cause(rawValue: "leader")
         /// The Redis database that `node` leads. A database runs one command at a time, so this cause indicates
         /// contention unless the leader reports `slowCommit`.
         package static let application = Cause(rawValue: "application")
-        /// The commits of a Redis database are waiting for `node`. This alone is not a failure.
+        /// The commits of a Redis database are waiting for `node`. A series with this cause does not mean that requests
+        /// have failed.
         package static let slowCommit = Cause(rawValue: "slow_commit")
     }
 
@@ -31,9 +32,9 @@ package struct FailedRequests: Hashable, Sendable, Codable {
     package var node: NodeID
     /// The partitions with a recent failure. If empty, the series has ended, but another node's series may continue it.
     package var partitions: [PartitionID]
-    /// The time since the first request began.
+    /// The time since the first request of the series began.
     package var sinceFirst: UInt64
-    /// The time since the last request failed.
+    /// The time since the last request of the series failed.
     package var sinceLast: UInt64
 
     package init(

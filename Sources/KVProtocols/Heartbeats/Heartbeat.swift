@@ -8,8 +8,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var cluster: UInt64
     public var incarnation: UInt64
     public var boot: UInt64
-    /// The highest journal position that is known to be durable. It only increases, so a value lower than the
-    /// controller has seen from this node reveals a rolled-back data directory, even within one boot.
+    /// The highest journal position that is known to be durable. The position only increases, so a lower value than the
+    /// controller has already seen from this node reveals a rolled-back data directory, even without a restart.
     public var durable: UInt64
     public var address: String
     public var peerAddress: String
@@ -50,8 +50,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var isStopping: Bool?
     /// Set while the node rejects new values, because its disk is full or read-only.
     package var isFull: Bool?
-    /// The directories to which the node moved its old data when it restarted empty, and which have not been deleted
-    /// yet.
+    /// The directories into which the node moved its old data before it restarted with an empty store. Each is listed
+    /// until it is deleted.
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
@@ -66,10 +66,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// When the node's certificate was issued; see `NodeInfo.certifiedSince`. This field is not sent: the receiver
     /// takes it from the connection.
     package var certificateStart: Int?
-    /// The state of the node's token ledger. Present in a secured cluster.
+    /// The state of the node's copy of the cluster's access tokens. Present in a secured cluster.
     package var tokens: TokenReport?
-    /// The settings that `settingsChecksum` identifies, sent every few seconds. A controller that runs on a joined node
-    /// has no other source for them.
+    /// The settings that `settingsChecksum` identifies, sent every few seconds. A controller that runs on a node added
+    /// with `kv node --join` has no other source for them.
     package var settings: String?
     /// The number of changed keys that are still only in the journal. `keys` and `bytesOnDisk` do not include them.
     public var unflushed: UInt64?
@@ -81,32 +81,33 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var controlAddress: String?
     /// The node's leadership of the system partition, if it is the leader.
     package var system: Leading?
-    /// The fence of a recovery whose map the node has not received yet.
+    /// The fence epoch of a recovery (`HeartbeatReply.fence`), while the node has not yet received the map that results
+    /// from that recovery.
     package var pendingFence: UInt64?
     /// Set after a restart, until a controller has accepted this process or a peer has reached it at the node's
     /// address.
     package var isUnconfirmed: Bool?
     /// Set once a controller has rejected this process as a copy of a running node.
     package var isCopy: Bool?
-    /// Set while a node without a map receives heartbeats from an existing cluster, or its data directory belongs to an
-    /// existing cluster.
+    /// Set while the node has no map, but has evidence that a cluster already exists: it receives that cluster's
+    /// heartbeats, or its data directory belongs to that cluster.
     package var hasDetectedCluster: Bool?
-    /// The IDs in `ClusterMap.dropped`.
+    /// The IDs of the nodes that recoveries have dropped, according to this node's `ClusterMap.dropped`.
     package var dropped: [NodeID]?
-    /// Set while the node and its peers can commit writes to a partition, or if they could when a recovery dropped
-    /// them.
+    /// Set while the node and its peers can commit writes to a partition. If a recovery has dropped the node, set if
+    /// they could commit writes at that time.
     package var isServing: Bool?
-    /// The last boot in which one of the node's partitions had a leader.
+    /// The value of `boot` when one of the node's partitions last had a leader.
     package var servedBoot: UInt64?
     package var leftBehind: LeftBehind?
     /// The names of nodes that claim to have dropped this node, but are not trusted.
     package var dropClaimants: [String]?
     package var launch: NodeLaunch?
-    /// A query whether a rolling restart may continue. Present until the node passes its rollout probe.
+    /// A query whether a rolling restart may continue. Present until the node's `/readyz/rollout` probe succeeds.
     package var rollout: Rollout?
     /// Whether the node requests to be drained, and to be removed when it stops.
     package var isLeaving: Bool?
-    /// Identifies the controller settings in the node's configuration file.
+    /// The checksum of the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
     /// The node's partial failures. `health.reasons` repeats their messages, for controllers that predate this field.
     package var conditions: [NodeCondition]?
@@ -116,13 +117,14 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var corruption: CorruptionReport?
     /// The latest conversion or compaction since the process started.
     package var backendChange: BackendChange?
-    /// Set if a compaction would move the data to a better disk format.
+    /// Set if a compaction would convert the data to a better disk format.
     package var gainsFromMigration: Bool?
-    /// The backend's own name, if it differs from the type in `backend`, as a plugin's does.
+    /// The name that the backend reports, if that differs from the configured type in `backend`, as it does for a
+    /// plugin.
     package var backendName: String?
     /// See `BackendStatistics.bytesReusable`.
     package var bytesReusable: UInt64?
-    /// The space that the journal and the reserves use, in addition to `bytesOnDisk`.
+    /// The disk space that the journal and the reserve for a full disk use, in addition to `bytesOnDisk`.
     package var bytesReserved: UInt64?
     /// The disk space that is still available for incoming replicas. Absent if the disk's size is unknown.
     package var bytesForMoves: UInt64?
@@ -130,7 +132,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var latency: LatencyReport?
     /// The series of failed requests. Absent unless requests have failed in the last few seconds.
     package var failures: [FailedRequests]?
-    /// The partitions in which this node follows a leader that is listed in `HeartbeatReply.silent`.
+    /// The partitions in which this node follows a leader whose heartbeats the controller is missing
+    /// (`HeartbeatReply.silent`).
     package var following: [PartitionID]?
 
     public struct Health: Hashable, Sendable, Codable {
@@ -292,17 +295,19 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var controller: UInt64?
     /// The epoch of the controller's own map, whether or not this reply includes the map.
     public var mapEpoch: UInt64?
-    /// The fence epoch of a recovery in progress. From now on, the node must accept nothing from an epoch below the
-    /// fence. The node must make the fence durable, and confirm that immediately by sending its `Holdings`. A fence of
-    /// 0 only requests the holdings.
+    /// The fence epoch of a disaster recovery in progress. From now on, the node must accept nothing from an epoch
+    /// below the fence. The node must make the fence durable, and confirm this immediately by sending its map and
+    /// replica states (`Holdings`). A fence of 0 only requests that report.
     public var fence: UInt64?
-    /// The cluster's tokens, if the node's ledger differs.
+    /// The cluster's access tokens, if the node's copy differs.
     package var tokens: TokenLedger?
     /// Whether the heartbeat's audit records are in the event log.
     package var audited: Bool?
-    /// The term of an embedded controller; `.zero` while it creates or recovers a cluster.
+    /// The ballot under which an embedded controller leads the system partition; `.zero` while that controller creates
+    /// or recovers a cluster.
     package var ballot: Ballot?
-    /// Set if the sender only relays a map and gives no verdict on the node. Only `map` and `nextMilliseconds` apply.
+    /// Set if the sender is not the active controller. Such a sender only relays a map, and neither accepts nor rejects
+    /// the node. Only `map` and `nextMilliseconds` apply.
     package var isRelay: Bool?
     /// Set if the receiver may be a copy of a running node. The receiver must keep its peer links closed until its next
     /// heartbeat has completed or failed.
@@ -315,7 +320,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var isProvisional: Bool?
     /// The live members that can resolve this node's host name, but cannot reach its peer address.
     public var missedBy: [NodeID]?
-    /// The members whose heartbeats are missing. They may still lead partitions, but only their peers can report that.
+    /// The members whose heartbeats the controller is not receiving. They may still lead partitions, which only their
+    /// peers can then report (`Heartbeat.following`).
     package var silent: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
     package var isYielding: Bool?

@@ -24,7 +24,8 @@ public struct Holdings: Hashable, Sendable, Codable {
         }
     }
 
-    /// The fence, which the node made durable before sending this report. It accepts nothing from a lower epoch.
+    /// The recovery's fence epoch, which the node made durable before sending this report. The node accepts nothing
+    /// from a lower epoch.
     public var fence: UInt64
     /// The node's newest map.
     public var map: ClusterMap?

@@ -21,7 +21,8 @@ package struct LatencyReport: Hashable, Sendable, Codable {
 
     /// The length of the period.
     package var milliseconds: UInt64
-    /// Each summary is absent if no such operation completed in the period.
+    /// The latency of the backend's commits. Like the other summaries, it is absent if no such operation completed in
+    /// the period.
     package var commit: Summary?
     package var read: Summary?
     package var journalSync: Summary?

@@ -1,12 +1,13 @@
-/// A node's evidence that a recovery has dropped it (docs/maintainers/protocol.md, "Dropped nodes").
+/// A node's stored evidence that a disaster recovery has dropped it, which means that the cluster continued without the
+/// node. A node with this evidence does not vote. See "Dropped nodes" in docs/maintainers/protocol.md.
 package struct LeftBehind: Hashable, Sendable, Codable {
-    /// The ID that was dropped.
+    /// The ID that the node had when it was dropped.
     package let node: NodeID
-    /// The member that reported the recovery; `nil` for a separate controller.
+    /// The member that reported the recovery; `nil` if a separate controller reported it.
     package let witness: NodeID?
     /// The epoch of the node's own map when it recorded this evidence.
     package let mapEpoch: UInt64
-    /// See `Heartbeat.isServing`.
+    /// Whether the node and its peers could still commit writes when the node was dropped. See `Heartbeat.isServing`.
     package let wasServing: Bool
 
     package init(node: NodeID, witness: NodeID?, mapEpoch: UInt64, wasServing: Bool) {
@@ -38,33 +39,34 @@ extension ClusterMap {
 
     package func dropped(named name: String) -> NodeInfo? { dropped?.first { $0.name == name } }
 
-    /// Removes a node from `dropped`, so that the cluster stops contacting it.
+    /// Removes a node from `dropped`, so that the cluster stops contacting that node.
     package mutating func removeDropped(_ name: String) {
         dropped?.removeAll { $0.name == name }
         if dropped?.isEmpty == true { dropped = nil }
     }
 
-    /// Whether the sender runs on a data directory that a recovery of this cluster has dropped.
+    /// Whether the heartbeat's sender runs on a data directory that a recovery of this cluster has dropped.
     package func hasDropped(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster == cluster && dropped?.contains { $0.id == heartbeat.node } == true
     }
 
-    /// Whether the sender is not in this map, and has taken part in a recovery that dropped a node of this map.
+    /// Whether the heartbeat's sender is not in this map, and has taken part in a recovery that dropped a node of this
+    /// map.
     package func isDropped(by heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster == cluster && node(heartbeat.node) == nil
             && heartbeat.dropped?.contains { node($0) != nil } == true
     }
 
-    /// Whether the sender belongs to a diverged branch of this cluster, which may have accepted writes.
+    /// Whether the heartbeat's sender belongs to a diverged branch of this cluster, which may have accepted writes.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
         guard hasDropped(heartbeat) else { return isDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0
         return heartbeat.isServing == true || heartbeat.servedBoot ?? 0 > lastKnownBoot || isDropped(by: heartbeat)
     }
 
-    /// Whether to trust the sender's claim that it has dropped a node of this map. The sender must be a member at its
-    /// known address, because a process at another address may be running on a copy of a member's directory, as in a
-    /// restore drill.
+    /// Whether to trust a heartbeat's claim that a recovery has dropped a node of this map. The sender must be a member
+    /// at its known address, because a process at another address may be running on a copy of a member's directory, as
+    /// when an operator rehearses a restore.
     package func isWitness(_ heartbeat: Heartbeat) -> Bool {
         guard let member = node(heartbeat.node), heartbeat.cluster == cluster else { return false }
         return member.name == heartbeat.name && member.peerAddress == heartbeat.peerAddress

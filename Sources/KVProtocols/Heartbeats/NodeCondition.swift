@@ -7,15 +7,16 @@ package struct NodeCondition: Hashable, Sendable, Codable {
 
         /// A disk sync is hanging, so the node acknowledges no writes.
         package static let diskStalled = Code(rawValue: "disk_stalled")
-        /// The backend is hanging in a batch. Writes remain durable in the journal.
+        /// The backend is hanging while it commits a batch. Writes remain durable in the journal.
         package static let flushStalled = Code(rawValue: "flush_stalled")
-        /// The node's core does not respond, typically because a backend read hangs.
+        /// The node's event loop does not respond, typically because a backend read hangs.
         package static let eventLoopBlocked = Code(rawValue: "event_loop_blocked")
         package static let isolated = Code(rawValue: "isolated")
         package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
         /// The node will discard its entire backend as soon as its peers have all the data.
         package static let backendCorrupt = Code(rawValue: "backend_corrupt")
-        /// A peer remembers journal entries that the node has lost. Only heartbeats carry this code.
+        /// The data directory was rolled back: a peer remembers a later journal position than the node has. Only
+        /// heartbeats carry this code.
         package static let rolledBack = Code(rawValue: "rolled_back")
 
         package static let known = [
@@ -42,10 +43,10 @@ package struct NodeCondition: Hashable, Sendable, Codable {
 
 /// The corruption that a node has detected. Counters restart with the process.
 package struct CorruptionReport: Hashable, Sendable, Codable {
-    /// The replicas that are quarantined now.
+    /// The partitions whose replica on this node is currently quarantined as corrupt.
     package var quarantined: Set<PartitionID>
     package var quarantines: UInt64
-    /// Verified reads in which two replicas disagreed.
+    /// The number of verified reads in which two replicas disagreed.
     package var mismatches: UInt64
 
     package init(quarantined: Set<PartitionID> = [], quarantines: UInt64 = 0, mismatches: UInt64 = 0) {

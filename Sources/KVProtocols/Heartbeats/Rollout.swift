@@ -8,11 +8,11 @@ package struct Rollout: Hashable, Sendable, Codable {
         package init(obstacle: String?) { self.obstacle = obstacle }
     }
 
-    /// The value of `next` for a node whose peers may restart in any order. It is not a valid node name, so a
-    /// controller before release 0.5.0 checks only the sender's own replicas.
+    /// The value of `next` for a node whose peers may restart in any order. The value is not a valid node name, so a
+    /// controller before release 0.5.0 finds no such node and checks only the sender's replicas.
     package static let anyNode: String = "*"
 
-    /// The node that is restarted after the sender, if any.
+    /// The name of the node that is restarted after the sender, if any.
     package let next: String?
 
     package init(next: String?) { self.next = next }

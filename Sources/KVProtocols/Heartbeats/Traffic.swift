@@ -4,7 +4,7 @@ public struct Traffic: Hashable, Sendable, Codable {
     /// The upper bounds of the latency buckets (steps), in milliseconds. A final bucket counts all longer requests.
     public static let stepMilliseconds: [UInt64] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 5_000]
 
-    /// The number of successful operations in each latency bucket.
+    /// The number of successful reads in each latency bucket. `writes` counts the successful writes in the same way.
     public var reads = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
     public var writes = [UInt64](repeating: 0, count: Traffic.stepMilliseconds.count + 1)
     public var refused: UInt64 = 0
@@ -14,7 +14,7 @@ public struct Traffic: Hashable, Sendable, Codable {
     public var disk: Disk?
 
     public struct Disk: Hashable, Sendable, Codable {
-        /// In bytes.
+        /// The disk's size in bytes.
         public var size: UInt64
         public var free: UInt64
 

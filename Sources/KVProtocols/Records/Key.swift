@@ -8,8 +8,8 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     public let bytes: [UInt8]
     /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with
-    /// the same hash, so the hash must not be used in place of the key. A client cannot construct enough collisions to
-    /// slow down a table.
+    /// the same hash, so the hash must not be used in place of the key. However, a client cannot construct enough
+    /// collisions to slow down a table.
     package let code: UInt64
 
     /// Creates a key after checking that the bytes have a valid length, are UTF-8 and contain no NUL.

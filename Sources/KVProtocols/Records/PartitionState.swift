@@ -3,8 +3,8 @@ public struct PartitionState: Hashable, Sendable, Codable {
     public var membership: Membership
     /// The highest ballot that this member has promised. It accepts no message with a lower ballot.
     public var promised: Ballot
-    /// The member's purge epoch. The member accepts no message with a lower purge epoch, because such a message may
-    /// carry purged records.
+    /// The counter that fences messages sent before tombstones were purged. The member accepts no message with a lower
+    /// purge epoch, because such a message may carry purged records.
     public var purgeEpoch: UInt64
 
     public static let empty = PartitionState(membership: .none, promised: .zero, purgeEpoch: 0)

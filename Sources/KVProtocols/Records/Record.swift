@@ -32,8 +32,9 @@ public struct Record: Hashable, Sendable {
         checksum == Record.checksum(key: key, version: version, value: value, expiresAt: expiresAt)
     }
 
-    /// CRC-32C over five little-endian `UInt64` (the ballot's counter and node, the sequence, the expiry, and twice the
-    /// key's length in bytes, plus 1 for a tombstone), then the key, then the value.
+    /// Computes a record's CRC-32C. The input is five little-endian `UInt64` values, then the key, then the value. The
+    /// five numbers are the ballot's counter, the ballot's node, the sequence, the expiry, and
+    /// `2 * keyLength + (isTombstone ? 1 : 0)`.
     public static func checksum(key: Key, version: Version, value: [UInt8]?, expiresAt: UInt64) -> UInt32 {
         var crc = key.bytes.withUnsafeBytes { checksumOfHead($0, version, isTombstone: value == nil, expiresAt) }
         if let value { crc.update(value) }
@@ -46,7 +47,7 @@ public struct Record: Hashable, Sendable {
         _ key: UnsafeRawBufferPointer, _ version: Version, isTombstone: Bool, _ expiresAt: UInt64
     ) -> CRC32C {
         var crc = CRC32C()
-        // One update covers all numbers, because most records are short.
+        // Pass all five numbers in one call, because most records are so short that the cost of each call matters.
         let numbers = (
             version.ballot.counter.littleEndian, UInt64(version.ballot.node.rawValue).littleEndian,
             version.sequence.littleEndian, expiresAt.littleEndian,

@@ -23,7 +23,7 @@ package struct ValueLimits: Hashable, Sendable {
         keys.contains { limit(for: $0.bytes) > ordinary } ? redis : ordinary
     }
 
-    /// Whether the key starts with `{NAME}SPACE/` or `{NAME}!`, as in docs/maintainers/redis-internals.md.
+    /// Whether the key starts with `{NAME}SPACE/` or `{NAME}!`, the key layouts in docs/maintainers/redis-internals.md.
     private static func isRedisRecord(_ key: [UInt8]) -> Bool {
         let name: ArraySlice<UInt8> = key.dropFirst().prefix {
             $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")

@@ -5,13 +5,14 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     /// The maximum number of records in one heartbeat.
     package static let batchSize = 32
 
-    /// A random ID that links the event to its log line, and detects duplicate deliveries.
+    /// A random ID that links the record's cluster event to its log line, and detects duplicate deliveries.
     package var id: String
-    /// When the action finished, in milliseconds since 1970. The cluster event may have a later time.
+    /// When the action finished, in milliseconds since 1970. The cluster event that stores this record may have a later
+    /// time.
     package var timeMs: UInt64
     /// The action's name, such as `token.add`.
     package var action: String
-    /// The parameters, as text from the client. Empty if there are none.
+    /// The action's parameters, as text from the client. Empty if there are none.
     package var target: String
     /// The token's name; `nil` in a cluster without security.
     package var token: String?

@@ -1,5 +1,6 @@
-/// The identity that a certificate from the cluster's CA proves. The CA has also signed the certificates of removed
-/// nodes and unused invitations, so the holder's `Standing` determines its permissions.
+/// The identity that a certificate from the cluster's CA proves. A valid signature is not enough, because the CA has
+/// also signed the certificates of removed nodes and unused invitations. The holder's `Standing` therefore determines
+/// its permissions.
 package struct Credential: Hashable, Sendable {
     package let names: [String]
     /// When the certificate became valid, in seconds since 1970; `nil` without TLS.
@@ -10,11 +11,11 @@ package struct Credential: Hashable, Sendable {
         self.start = start
     }
 
-    /// Determines the holder's standing. HTTP ports, peer links, the controller and recovery all use this rule.
-    /// O(members).
+    /// Determines how far the certificate's holder is trusted. HTTP ports, peer links, the controller and recovery all
+    /// use this rule. O(members).
     /// - Parameters:
-    ///   - members: the nodes in the receiver's cluster map; empty if it has no map.
-    ///   - otherwise: returns the standing of a name that is not in `members`, if the receiver has other information.
+    ///   - members: the nodes in the receiver's cluster map; empty if the receiver has no map.
+    ///   - otherwise: returns the `Standing` of a name that is not in `members`, if the receiver has other information.
     package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
         let own: [NodeInfo] = members.filter { names.contains($0.name) }
         guard own.allSatisfy({ start ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
@@ -22,9 +23,9 @@ package struct Credential: Hashable, Sendable {
     }
 }
 
-/// The relationship of a certificate's holder to the cluster, ordered from least to most trusted.
+/// How far the cluster trusts a certificate's holder, ordered from least to most trusted.
 package enum Standing: Comparable, Sendable {
-    /// The certificate is older than the one with which the current node of that name joined.
+    /// The certificate is older than the certificate with which the current node of that name joined.
     case superseded
     /// A removed node, or a withdrawn or expired invitation. Only the controller keeps track of removals and
     /// invitations.

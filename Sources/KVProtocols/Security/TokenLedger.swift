@@ -21,7 +21,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
             self.prefix = prefix
         }
 
-        /// The prefix of the hash that a revocation stores.
+        /// The first 16 digits of the hash, by which `TokenLedger.revoked` identifies the token.
         package var fingerprint: String { String(sha256.prefix(16)) }
 
         /// The sort key that resolves conflicting edits. Within one revision, the narrower permissions take precedence.
@@ -30,7 +30,7 @@ package struct TokenLedger: Hashable, Sendable, Codable {
         }
     }
 
-    /// The maximum `size` in the controller's state: about 3,000 tokens or 27,000 revocations.
+    /// The maximum `size` of the ledger that the controller stores: about 3,000 tokens or 27,000 revocations.
     package static let maximumSize = 512 << 10
 
     /// The valid tokens, sorted by name.
@@ -82,9 +82,9 @@ package struct TokenLedger: Hashable, Sendable, Codable {
     }
 }
 
-/// The state of a process's `TokenLedger`, for the controller.
+/// A process's report to the controller about its copy of the `TokenLedger`.
 package struct TokenReport: Hashable, Sendable, Codable {
-    /// `nil` until the process has received a ledger.
+    /// The ledger's `TokenLedger.digest`; `nil` until the process has received a ledger.
     package var digest: String?
     /// Whether the ledger would survive a restart.
     package var saved: Bool

@@ -4,6 +4,6 @@ package enum BackendFiles: Hashable, Sendable {
     case named(Set<String>)
     /// Every regular file whose name does not start with a dot. Such a backend cannot share its directory.
     case everyFile
-    /// Only the backend's own `destroy` knows its files.
+    /// The names are not declared, so only the backend's `destroy` can remove its files.
     case unknown
 }

@@ -4,7 +4,8 @@ package enum BackendLoad {
     package static let batchOperations: Int = 20_000
     /// The maximum total size of the keys and values in one batch, unless a single value is larger.
     package static let batchBytes: Int = 16 << 20
-    /// The factor by which a batch may exceed these limits while the backend lags far behind the writes.
+    /// The factor by which a batch may exceed `batchOperations` and `batchBytes` while the backend lags far behind the
+    /// writes.
     package static let urgentBatchFactor: Int = 8
     /// The maximum number of records in one page of a scan.
     package static let scanRecords: Int = 4_096

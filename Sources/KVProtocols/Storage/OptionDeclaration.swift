@@ -1,5 +1,5 @@
-/// The type, range and default of one backend option. `kv config check` validates against it, `kv backend list` shows
-/// it, and the backend reads the option through it, so that all three agree.
+/// The type, range and default of one backend option. `kv config check`, `kv backend list` and the backend itself all
+/// use this declaration, so that validation, documentation and behaviour agree.
 public struct OptionDeclaration: Hashable, Sendable {
     /// The values that an option accepts.
     public enum Kind: Hashable, Sendable {

@@ -2,20 +2,21 @@
 /// before they write.
 ///
 /// A data directory's lock protects only a store inside that directory. An external store, such as a table on a
-/// database server, is reachable from any directory with the same options, so the store itself records its directory's
-/// identity.
+/// database server, is reachable from any directory with the same options. The store therefore records its owner's
+/// *identity*, a number that identifies the data directory.
 package struct StoreOwnership {
     /// A summary of a store's content.
     package struct Content: Sendable {
         /// The identity of the data directory that owns the store; `nil` if none is recorded.
         package let owner: UInt64?
-        /// Whether a process has run on the store. `false` if it was only the target of an unfinished copy.
+        /// Whether a node or controller has run on the store. `false` if the store was only the target of an unfinished
+        /// copy.
         package let hasServed: Bool
         package let isEmpty: Bool
     }
 
-    /// The metadata name of a node's checkpoint, whose bytes 9 to 16 contain the identity. Stores of earlier releases
-    /// record their owner only there.
+    /// The metadata name of a node's checkpoint, whose bytes 9 to 16 contain the owner's identity. Stores of earlier
+    /// releases record their owner only there.
     package static let checkpointName: String = "storage_checkpoint"
     package static let controllerStateName: String = "controller_state"
     private static let ownerName: String = "storage_owner"

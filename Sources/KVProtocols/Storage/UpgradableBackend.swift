@@ -5,7 +5,7 @@ package protocol UpgradableBackend: StorageBackend {
     /// and errors are the same as for `apply`.
     func permitFormats(of level: Int) throws(StorageError)
 
-    /// Whether a permitted format would make the current data significantly smaller or faster to store. Like
-    /// `statistics`, this property is cheap and can be read from any thread.
+    /// Whether a format that `permitFormats` has enabled would make the current data significantly smaller or faster to
+    /// store. Like `statistics`, this property is cheap and can be read from any thread.
     var gainsFromMigration: Bool { get }
 }

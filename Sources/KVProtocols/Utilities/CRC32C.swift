@@ -67,8 +67,8 @@ public struct CRC32C: Sendable {
 
     // MARK: Hardware implementation
 
-    /// Updates the state with the CRC instruction, in parallel lanes. Falls back to tables if the CPU lacks the
-    /// instruction.
+    /// Updates the state with the CRC instruction, which processes several sections of the input (lanes) in parallel.
+    /// Falls back to tables if the CPU lacks the instruction.
     static func updateInLanes(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         #if arch(x86_64)
         if let tables = CRC32C.laneTables {
@@ -82,12 +82,13 @@ public struct CRC32C: Sendable {
 
     #if arch(x86_64)
     private static let supportsFolding = kv_crc32c_folds() != 0
-    /// The minimum length for folding, because parallel lanes are just as fast on shorter input. `kv_crc32c_fold`
-    /// requires at least 64 bytes.
+    /// The minimum input length for folding, the method that uses carry-less multiplication. On shorter input, the CRC
+    /// instruction is just as fast. `kv_crc32c_fold` requires at least 64 bytes.
     private static let minimumFoldLength = 128
 
-    /// Four tables of 256 entries for long lanes, then four for short lanes. Table k maps byte k of a state to its
-    /// value after a lane of zeros. `nil` if the CPU lacks the instruction.
+    /// The tables that combine the CRCs of parallel lanes: four tables of 256 entries for long lanes, then four for
+    /// short lanes. Table k maps byte k of a state to its value after a lane of zeros. `nil` if the CPU lacks the CRC
+    /// instruction.
     private static let laneTables: [UInt32]? =
         kv_crc32c_exists() == 0 ? nil : tables(lane: Int(KV_CRC32C_LONG_LANE)) + tables(lane: Int(KV_CRC32C_SHORT_LANE))
 

@@ -23,7 +23,7 @@ package enum Quantity {
         }
     }
 
-    /// The accepted forms in a configuration, for error messages.
+    /// A phrase for error messages that describes the forms that a configuration accepts.
     package var expectation: String {
         switch self {
         case .duration: #"whole milliseconds, or a duration such as "5s""#
@@ -31,7 +31,8 @@ package enum Quantity {
         }
     }
 
-    /// Parses the text into milliseconds or bytes. Returns `nil` unless it has a unit and the result is a whole number.
+    /// Parses the text into milliseconds or bytes. Returns `nil` unless the text has a unit and the result is an
+    /// integer.
     package func amount(_ text: String) -> Int64? {
         guard text.last?.isLetter == true else { return nil }
         switch self {
@@ -41,7 +42,7 @@ package enum Quantity {
         }
     }
 
-    /// Parses `500ms`, `1.5s` or `1h30m`.
+    /// Parses a duration such as `500ms`, `1.5s` or `1h30m` into microseconds; `nil` if the text is invalid.
     package static func microseconds(_ text: String) -> Double? {
         var rest: Substring = text[...]
         var total: Double = 0
@@ -60,7 +61,8 @@ package enum Quantity {
         let digits: String = String(text.prefix(while: isDigit))
         let unit: String = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
         let parts: [Substring] = digits.split(separator: ".", omittingEmptySubsequences: false)
-        // Floating point cannot represent 4.1, so the digits are scaled as one integer.
+        // Floating point cannot represent a fraction such as 4.1 exactly. Multiply all digits by the unit as one
+        // integer, then divide by 10 for each decimal place.
         guard parts.count <= 2, let number = UInt128(parts.joined()), let scale = sizeUnits[unit],
             case (var bytes, false) = number.multipliedReportingOverflow(by: scale)
         else { return nil }

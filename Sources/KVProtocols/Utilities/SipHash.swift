@@ -1,4 +1,4 @@
-/// SipHash-2-4 over whole 64-bit words.
+/// SipHash-2-4, which takes its input in 64-bit words.
 @usableFromInline
 package struct SipHash {
     @usableFromInline var v0: UInt64

@@ -13,11 +13,11 @@ package struct SplitMix64: RandomNumberGenerator, Hashable, Sendable {
         return mixed ^ mixed >> 31
     }
 
-    /// A number in `0..<bound`, or 0 if `bound` is 0.
+    /// Returns a random number in `0..<bound`, or 0 if `bound` is 0.
     package mutating func below(_ bound: UInt64) -> UInt64 {
         bound == 0 ? 0 : next() % bound
     }
 
-    /// The same for an `Int` bound, which must not be negative.
+    /// Returns a random number in `0..<bound`, or 0 if `bound` is 0. `bound` must not be negative.
     package mutating func below(_ bound: Int) -> Int { Int(below(UInt64(bound))) }
 }
