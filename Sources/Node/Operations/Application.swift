@@ -1,14 +1,15 @@
 import KVProtocols
 
-/// Code that runs at a partition's leader and serves opaque requests with ordinary operations. A node creates it when
-/// the first request of a leadership arrives. All calls are on the node's event loop, and must not block.
+/// Code that runs at a partition's leader, such as the executor of Redis commands. An application receives requests
+/// that are opaque to the node, and serves them with ordinary `Operation`s. A node creates the application when the
+/// first request of a leadership arrives. All calls are on the node's event loop, and must not block.
 package protocol PartitionApplication: AnyObject {
     /// Handles a request.
     /// - Parameter isLocal: whether the request comes from this node.
     /// - Parameter reply: must be called exactly once.
     func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void)
-    /// Called after requests or outcomes have arrived, and at least every 50 ms. The application may submit operations
-    /// only in this method and after offloaded work.
+    /// Does the application's pending work. Called after requests or outcomes have arrived, and at least every 50 ms.
+    /// The application may submit operations only in this method and in the completion of `ApplicationHost.offload`.
     func advance()
     /// Whether a planned leadership transfer should be delayed briefly, as of the last `advance`.
     var delaysHandOver: Bool { get }
@@ -40,29 +41,31 @@ package enum ApplicationReply: Hashable, Sendable {
 
 /// Reads a replica directly. The replica may be stale, so results must be confirmed by an operation.
 package protocol PartitionReader: AnyObject {
-    /// The time of a monotonic clock, which advances even within a turn.
+    /// The time of a monotonic clock. Unlike `ApplicationHost.now`, it advances within one iteration of the event loop.
     var milliseconds: UInt64 { get }
-    /// Returns the records of a prefix of `keys`: at least one record, and further records up to a total of 4 MiB. An
-    /// unreadable record is `nil`.
+    /// Returns the records of the first elements of `keys`: at least one record, and further records up to a total of 4
+    /// MiB. An unreadable record is `nil`.
     /// - Throws: if the node is stopping.
     func read(_ keys: [Key]) throws -> [Record?]
-    /// One page of live keys, and the last key examined (`nil` at the end). Returns `nil` if a record is unreadable.
+    /// Returns one page of keys that have an unexpired value, and as `reach` the last key examined (`nil` at the end).
+    /// Returns `nil` if a record is unreadable.
     /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
     /// - Throws: if the node is stopping.
     func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)?
 }
 
-/// One leadership of one partition, as its application sees it.
+/// The services that a node provides to a `PartitionApplication`, for one leadership of one partition.
 package protocol ApplicationHost: AnyObject {
-    /// The time of the current turn in milliseconds: `now` is monotonic, and `wall` counts from 1970.
+    /// The monotonic time of the event loop's current iteration, in milliseconds.
     var now: UInt64 { get }
     var wall: UInt64 { get }
     /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
     var areReadsSlow: Bool { get }
-    /// The cluster level that the node last learned.
+    /// The cluster level, as last known to this node.
     var level: Int { get }
-    /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
+    /// Whether a node with a full disk still accepts a transaction whose only puts are `ReclaimNote`s, the small
+    /// records in which an application lists the records that it has yet to delete.
     var acceptsReclaimNotes: Bool { get }
     /// Whether the write buffer is full and is being flushed to the backend, so that rejected writes will fit later.
     var isFlushingBacklog: Bool { get }
@@ -79,22 +82,26 @@ package protocol ApplicationHost: AnyObject {
     @discardableResult
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void
 
-    /// Pauses the expiry clock of the keys with this prefix, for the application's own operations and for background
-    /// expiry. The clock resumes after `releaseExpiry`, or after a few seconds.
+    /// Suspends the expiry of the keys with this prefix, by stopping the clock against which they expire. This applies
+    /// to the application's own operations and to background expiry. The clock resumes after `releaseExpiry`, or after
+    /// a few seconds.
     func holdExpiry(of prefix: [UInt8])
     func releaseExpiry(of prefix: [UInt8])
-    /// Removes and returns the expirations, under this node's leadership and since the last call, of the keys that
-    /// start with this hash tag. `tag` includes the braces. Expirations are kept for a few seconds.
+    /// Removes and returns the queued expirations of the keys that start with this hash tag: the keys that have expired
+    /// under this node's leadership since the last call. `tag` includes the braces. Expirations are kept for a few
+    /// seconds.
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
     /// A counter that increases whenever the node drops an expiration for lack of memory, regardless of its tag.
     var droppedExpirations: UInt64 { get }
 
-    /// Whether the leader plans to step down. It rejects new operations, but may still cancel the plan and continue.
+    /// Whether the leader plans to step down. The leader rejects new operations, but may still cancel the plan and
+    /// continue.
     var isClosing: Bool { get }
-    /// Identifies this leadership once it has ended. It is set during `PartitionApplication.stop`, unless a key may
-    /// still expire under this leadership.
+    /// The identity of this leadership once it has ended. The property is set during `PartitionApplication.stop`,
+    /// unless a key may still expire under this leadership.
     var end: LeadershipEnd? { get }
-    /// Whether no other leader has committed anything since `end`, and this leader has kept all its expirations for the
-    /// application. The result is `nil` while it depends on replicas that have not responded yet.
+    /// Whether this leadership is the direct successor of `end`: no other leader has committed anything in between, and
+    /// this leader has kept all its expirations for the application. The result is `nil` while it depends on replicas
+    /// that have not responded yet.
     func directlyFollows(_ end: LeadershipEnd) -> Bool?
 }

@@ -12,12 +12,12 @@ public struct BackupCursor: Hashable, Sendable {
         self.offset = offset
     }
 
-    /// The cursor that starts a scan for a client with write permission. No scan has this ID, so a leader of an older
-    /// release replies `.lost`.
+    /// The cursor that starts a scan for a client with write permission. No scan has the ID `.zero`, so a leader of an
+    /// older release replies `.lost`.
     package static let writerStart = BackupCursor(scan: .zero, offset: 0)
 
-    /// The cursor that starts a scan for a read-only token. Its offset identifies the token; otherwise it is like
-    /// `writerStart`.
+    /// The cursor that starts a scan for a read-only token. It is like `writerStart`, but its offset is a nonzero hash
+    /// that identifies the token.
     package static func readerStart(token: String) -> BackupCursor {
         BackupCursor(
             scan: .zero, offset: token.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 } | 1)
@@ -52,7 +52,8 @@ public struct BackupReply: Hashable, Sendable {
         case scanning = 1
         /// This reply has the last records. The client must acknowledge them.
         case scanned = 2
-        /// All records are acknowledged. They are valid once the same leader has passed a barrier.
+        /// All records are acknowledged. They are a valid snapshot once an `Operation.barrier` has succeeded at the
+        /// same leader.
         case complete = 3
         /// No progress is possible at the moment.
         case waiting = 4
@@ -61,7 +62,8 @@ public struct BackupReply: Hashable, Sendable {
         case busy = 6
         /// The scan no longer exists, and the client must discard its records.
         case lost = 7
-        /// Like `lost`, because keys were overwritten faster than the client fetched their old values.
+        /// The scan was abandoned, as with `lost`, because keys were overwritten faster than the client fetched their
+        /// old values.
         case overflowed = 8
     }
 
@@ -77,13 +79,14 @@ public struct BackupReply: Hashable, Sendable {
         self.next = next
     }
 
-    /// The approximate memory of a record, in bytes. All limits of backups use this measure.
+    /// The approximate size of a record in memory, in bytes. All size limits of backups use this measure.
     public static func cost(of entry: KeyRecord) -> Int {
         entry.key.bytes.count + (entry.record.value?.count ?? 0) + 128
     }
 }
 
 extension ClusterLevel {
-    /// The first level with point-in-time scans and version floors.
+    /// The first cluster level with point-in-time scans and version floors. A version floor is a lower bound that a
+    /// restore sets for the future versions of a partition.
     public static let backups = 8
 }

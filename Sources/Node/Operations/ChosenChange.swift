@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// A change as it is reported to watchers.
+/// A committed ("chosen") change of one key, as it is reported to watchers.
 public struct ChosenChange: Hashable, Sendable {
     public var key: Key
     public var record: Record

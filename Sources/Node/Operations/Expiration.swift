@@ -10,8 +10,8 @@ package struct Expiration: Hashable, Sendable {
     package let key: Key
     /// The expiry time, in milliseconds since 1970.
     package let expiresAt: UInt64
-    /// The start of the value if the key is long, and otherwise empty. An application may store the rest of its own key
-    /// there.
+    /// The start of the value if the key is long, and otherwise empty. An application whose own key is too long for a
+    /// `Key` may store the remainder at the start of the value.
     package let value: [UInt8]
 
     package init(key: Key, expiresAt: UInt64, value: @autoclosure () -> [UInt8]?) {

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// A small record in which an application lists the records that it has to delete. A full disk accepts such a note like
-/// a delete, because without the note the space could not be freed after a failover. A note's key has `!r` after a
-/// leading hash tag.
+/// A small record in which an application lists the records that it has yet to delete. A node with a full disk accepts
+/// such a note as it accepts a delete, because without the note the space could not be freed after a failover. A note's
+/// key consists of a hash tag and a name that starts with `!r`.
 public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
     /// The size limit of the note named `!root`, which can have one bit for each write of the largest request.
@@ -23,6 +23,6 @@ public enum ReclaimNote {
 }
 
 extension ClusterLevel {
-    /// The first level at which followers with a full disk store a `ReclaimNote`.
+    /// The first cluster level at which followers with a full disk store a `ReclaimNote`.
     package static let reclaimNotes: Int = 9
 }

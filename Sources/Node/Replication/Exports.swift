@@ -1,2 +1,3 @@
-// The machine's inputs and outputs are made of these types, so every user of this module needs them.
+// The inputs and outputs of `PartitionMachine` use the types of `KVOperations`, so every user of this module needs
+// them.
 @_exported public import KVOperations

@@ -1,4 +1,5 @@
-/// Collects violated invariants. Only tests and the simulator check them: a server must not trap on a peer's message.
+/// Collects violations of invariants. Only tests and the simulator check invariants, because a server must not trap on
+/// a peer's message.
 struct Invariants {
     private(set) var violations: [String] = []
 

@@ -1,20 +1,21 @@
 import KVProtocols
 
-/// The leader of a partition, from the promises of a quorum until it steps down. Its state is in memory only, and the
-/// next leader can reconstruct all of it.
+/// The state of a partition's leader, from its election until it steps down. This state is in memory only, and the next
+/// leader can reconstruct all of it.
 ///
-/// Its rules are in the files `Leadership+…`. `received` dispatches each response to its rule, and `tick` does the work
-/// that depends on time.
+/// The leader's rules are in the files `Leadership+…`. `received` dispatches each response to its rule, and `tick` does
+/// the work that depends on time.
 struct Leadership: Sendable {
     let ballot: Ballot
     let since: UInt64
     /// This node's bit in an `Electorate.Set`.
     let ownBit: Electorate.Set
-    /// Set when this leadership should end as soon as nothing is in flight.
+    /// The plan to step down as soon as nothing is in flight; `nil` if there is no such plan.
     var closing: Closing?
-    /// See `PartitionMachine.delayClosing`.
+    /// Whether the planned step-down waits for its deadline; see `PartitionMachine.delayClosing`.
     var isClosingDelayed = false
-    /// Whether the leader has had to postpone a write since the last tick; see `ReplicaState.mustPostpone`.
+    /// Whether, since the last tick, the leader has had to postpone a write of its sync for lack of disk space; see
+    /// `ReplicaState.mustPostpone`.
     var lacksDiskSpaceForSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var successorPoll: (round: UInt64, at: UInt64)?
@@ -88,7 +89,8 @@ struct Leadership: Sendable {
         let deadline: UInt64
     }
 
-    /// Whether this leadership is closing and all its proposals are chosen. A drained leader sends no further messages.
+    /// Whether this leader plans to step down and all its proposals are chosen. A drained leader sends no further
+    /// messages.
     var isDrained: Bool { closing != nil && proposals.unchosen == 0 }
 
     var isComplete: Bool { knownKeys.isComplete }
@@ -172,7 +174,7 @@ struct Leadership: Sendable {
         forgetLogIfUnwatched(now: turn.now)
     }
 
-    /// Continues the work that waited for prefetched reads. Ticks would do the same, only later.
+    /// Continues the work that waited for prefetched reads. The next tick would do the same, only later.
     mutating func resumeReads(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard closing == nil else { return }
         wake(.nextTick, of: &replica, in: &turn)
@@ -190,7 +192,8 @@ struct Leadership: Sendable {
         restartSync(without: node, of: &replica, in: &turn)
     }
 
-    /// Responds to every open operation: with `unknown` if anything was proposed for it, and otherwise with `refusal`.
+    /// Responds to every unfinished operation: with `unknown` if anything was proposed for the operation, and otherwise
+    /// with `refusal`.
     func end(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for sequence in proposals.retained where !proposals.isChosen(sequence) {
             let proposal = proposals[sequence]

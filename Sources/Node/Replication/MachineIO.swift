@@ -13,12 +13,13 @@ public enum Input: Sendable {
     case membership(Membership)
     /// The cluster is being recovered: memberships below this epoch are rejected, whatever their source.
     case fence(UInt64)
-    /// A snapshot is being restored: a leader with a lower ballot counter seeks re-election with at least this one.
+    /// A snapshot is being restored, and future versions must have at least this ballot counter. A leader with a lower
+    /// counter seeks re-election.
     case versionFloor(UInt64)
     /// The cluster's policy, which applies to memberships without quorum sizes of their own.
     case policy(ReplicationPolicy)
-    /// The connection to a peer closed, or the peer is silent. This is a hint to elect a leader and not to rely on that
-    /// peer.
+    /// The connection to a peer closed, or the peer has stopped responding. This is a hint not to rely on that peer,
+    /// and to start an election if the peer was the leader.
     case peerLost(NodeID)
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
@@ -40,7 +41,8 @@ public enum Input: Sendable {
     case repair(isAllowed: Bool, hasNoClientLoad: Bool)
     /// Time has passed. Must be delivered at least every 50 ms.
     case tick
-    /// All inputs that arrived together have been delivered, so messages that can be batched are sent now.
+    /// All inputs that arrived together (one turn of the event loop) have been delivered, so messages that can be
+    /// batched are sent now.
     case turnEnd
     /// The machine must stop leading, because the node is shutting down or cannot write.
     case resign
@@ -49,7 +51,8 @@ public enum Input: Sendable {
     public static func cancel(id: UInt64) -> Input { .cancelAll([id]) }
 }
 
-/// The environment of a machine's step. The caller sets the time before each step, and carries out the output after it.
+/// The environment of a `PartitionMachine`'s step: the time, the store and the collected output. The caller sets the
+/// time before each step, and carries out the output after the step.
 public struct Turn<Store: ReplicaStore> {
     /// The time of a monotonic clock in milliseconds.
     public var now: UInt64 = 0
@@ -98,7 +101,7 @@ public struct Output: Sendable {
     public var statusChanged = false
     /// Set when there are changes to report to watchers of the partition.
     public var hasWatchEvents = false
-    /// Set when the step's `applied` messages are not urgent, so that the sync that they wait for may be delayed.
+    /// Set when the step's `applied` messages are not urgent, so the disk sync that must precede them may be delayed.
     public var mayWait: Bool = false
 
     public struct Reply: Hashable, Sendable {
@@ -134,13 +137,15 @@ public struct MachineSettings: Hashable, Sendable {
     public var electionTimeout: UInt64 = 700
     /// The time without a response after which a request is resent.
     public var retransmit: UInt64 = 250
-    /// How long a leader waits for its in-flight proposals before a leadership transfer or a membership change.
+    /// How long a leader waits for its in-flight proposals to finish before a leadership transfer or a membership
+    /// change.
     public var drain: UInt64 = 500
     /// The most operations that may wait in one machine. Further ones are rejected.
     public var maximumWaiting = 10_000
-    /// The most proposals that are retained for lagging members. A member that is further behind needs a walk.
+    /// The most proposals that are retained for lagging members. A member that is further behind needs a walk, which
+    /// compares the versions of its keys with the leader's.
     public var maximumTail = 1_024
-    /// The most keys that are settled or copied concurrently during a sync.
+    /// The most keys that a new leader resolves or copies concurrently during its sync.
     public var syncWindow = 128
     /// The most unacknowledged copies for one member under repair. The leader examines the next keys once half of the
     /// copies are acknowledged.
@@ -150,9 +155,11 @@ public struct MachineSettings: Hashable, Sendable {
     /// The number of recent changes kept per partition. If members differ in older changes, a walk is needed to find
     /// those keys.
     public var recentChanges = 512
-    /// The number of keys per range sum. Attesting a key scans its range; each range takes about 140 bytes of memory.
+    /// The number of keys in each of the ranges that have a checksum. Attesting a key scans its range; each range takes
+    /// about 140 bytes of memory.
     public var rangeKeys = 64
-    /// The number of versions that one operation claims per confirmation round.
+    /// The most keys of one operation whose versions the leader sends to its followers for verification in one
+    /// confirmation round.
     public var claimKeys: Int = 1_024
     /// The size limit of the transactions in flight, in bytes. At the limit, further transactions wait, because one
     /// transaction record lists all transactions in flight.

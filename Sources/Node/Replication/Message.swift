@@ -3,8 +3,8 @@ public import KVProtocols
 /// The header of every message: its sender's epoch, ballot and purge epoch (docs/maintainers/protocol.md, "The
 /// fences").
 ///
-/// A member accepts a leader's message only if its own epoch is the same, and neither its promise nor its purge epoch
-/// is higher. A response repeats the header of the request.
+/// A member accepts a leader's message only if the member has the same epoch, and neither the member's promise nor its
+/// purge epoch is higher. A response repeats the header of the request.
 public struct Header: Hashable, Sendable {
     public var epoch: UInt64
     public var ballot: Ballot
@@ -24,14 +24,16 @@ public enum Message: Hashable, Sendable {
     /// connected node does not disrupt a working leader. `isForced` means that the leader itself agreed to transfer
     /// leadership.
     case preVote(Membership, isForced: Bool)
-    /// Grants a pre-vote. It is also sent with a promise that is slow to transmit, so that the candidate keeps waiting.
+    /// Grants a pre-vote. A member also sends this message along with a promise that is slow to transmit, so that the
+    /// candidate keeps waiting.
     case preVoteGranted
     /// Requests a promise to reject lower ballots.
     case prepare(Membership, isForced: Bool)
-    /// The promise is durable. The digest covers the member's records at this moment.
+    /// The response to `prepare`: the promise is durable. Contains the digest of the member's records at this moment,
+    /// and the member's transaction record.
     case promised(PartitionDigest, Found<Register>)
-    /// Sent after a promise. Contains the ballot of the last leader that the member followed, and that leader's change
-    /// log if the member itself was that leader.
+    /// Sent after a promise, so that the new leader can continue its predecessor's change log. Contains the ballot of
+    /// the last leader that the member followed, and that leader's change log if the member itself was that leader.
     case predecessor(Ballot, ChangeHistory?)
 
     // Messages from a leader to members, and their responses.
@@ -39,10 +41,11 @@ public enum Message: Hashable, Sendable {
     case accept(Key, Record)
     /// Store this transaction record. The response is `accepted`, as for any record.
     case register(Register)
-    /// The record with this sequence number of the header's ballot is durable.
+    /// The response to `accept` or `register`: the record whose version consists of the header's ballot and this
+    /// sequence number is durable.
     case accepted(sequence: UInt64)
     /// Equivalent to an `accept` for each of these sequence numbers. The member takes the records from its transaction
-    /// record. With `mayWait`, no client waits for the records, so they may share a later sync.
+    /// record. With `mayWait`, no client waits for the records, so they may share a later disk sync.
     case apply(Range<UInt64>, mayWait: Bool)
     /// Like an `accepted` for each of these sequence numbers.
     case applied(Range<UInt64>)
@@ -51,13 +54,13 @@ public enum Message: Hashable, Sendable {
     case copied(Key, Version)
     /// Store these chosen records, preserving their versions.
     case copyAll(round: UInt64, [KeyRecord])
-    /// Every record of that round, or a newer record of its key, is durable.
+    /// The response to `copyAll`: every record of that round, or a newer record of its key, is durable.
     case copiedAll(round: UInt64)
     /// Requests confirmation that the member still accepts the ballot. Also serves as the leader's heartbeat.
     case confirm(round: UInt64)
     case confirmed(round: UInt64)
-    /// Like `confirm`, but also checks that the member has the same versions. If it does not, it responds with
-    /// `confirmed`.
+    /// Like `confirm`, but also checks that the member has the versions that the claim describes. The member responds
+    /// with `verified` if it has them, and otherwise with `confirmed`.
     case verify(round: UInt64, VersionClaim)
     case verified(round: UInt64)
     /// Requests the member's record of this key.
@@ -66,7 +69,8 @@ public enum Message: Hashable, Sendable {
     /// Requests the member's current digest.
     case digest(round: UInt64)
     case digested(round: UInt64, PartitionDigest)
-    /// Requests the member's versions of the keys after `after` in these buckets (bit i is bucket i).
+    /// Requests one page of a walk: the member's versions of the keys after `after` in these digest buckets (bit i is
+    /// bucket i).
     case walk(round: UInt64, buckets: UInt64, after: Key?)
     case walked(round: UInt64, WalkPage)
     /// Requests the member's versions of `keys`, and of the keys that it changed most recently in these buckets. With
@@ -87,7 +91,7 @@ public enum Message: Hashable, Sendable {
     case handOver
     /// Sent by a leader that stepped down.
     case resigned
-    /// A membership that is newer than the recipient's.
+    /// Delivers a membership that is newer than the recipient's, for the recipient to adopt.
     case install(Membership)
     /// The recipient's message was rejected. Contains the reason and the sender's state.
     case rejected(Rejection)
@@ -141,7 +145,8 @@ public struct Rejection: Hashable, Sendable {
     }
 }
 
-/// One page of a walk, in ascending key order. The walk continues after `next`, which is `nil` on the last page.
+/// One page of a walk, which lists a replica's keys and their versions in ascending key order. The walk continues after
+/// `next`, which is `nil` on the last page.
 public struct WalkPage: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: Key
@@ -154,7 +159,8 @@ public struct WalkPage: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// The inclusive upper bound of the page, which covers every key up to it. It need not be among `entries`.
+    /// The inclusive upper bound of the page: no key up to this bound is left for a later page. The bound need not be
+    /// among `entries`.
     public var next: Key?
 
     public init(entries: [Entry], next: Key?) {

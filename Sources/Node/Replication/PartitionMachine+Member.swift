@@ -3,12 +3,13 @@ import KVProtocols
 /// How a member handles messages: the fences, which apply to every rule, and the promises and writes of rules 1, 2, 8
 /// and 9.
 extension PartitionMachine {
-    /// How far one message can raise a counter beyond `CounterRange.plausibleLimit`.
+    /// The amount by which one message can raise `counterCeiling`.
     private static let counterStep: UInt64 = 1 << 20
 
-    /// Whether the message's counters are low enough to accept. Accepting a counter just below `CounterRange.limit`
-    /// would leave no next value. The ceiling also rises for a rejected message, so that resent messages reach a
-    /// replica whose peers are ahead of it.
+    /// Whether the message's ballot counter and epochs are low enough to accept. Accepting a counter just below
+    /// `CounterRange.limit` would leave no next value, so counters are limited by `counterCeiling`. A message above the
+    /// ceiling raises the ceiling by one step even if the message is rejected. If the peers really are that far ahead,
+    /// their resent messages are therefore accepted eventually.
     ///
     /// The codec cannot check this, because it does not know the replica's state, and because it also carries arbitrary
     /// versions from clients.
@@ -205,7 +206,8 @@ extension PartitionMachine {
         }
     }
 
-    /// Sends a confirmation. It is not a vote for any record, so it waits only until the member's promise is durable.
+    /// Sends a confirmation. A confirmation is not a vote for any record, so it waits only until the member's promise
+    /// is durable.
     private func confirm(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         if turn.store.isStateDurable {
             turn.send(response, to: header.ballot.node, header)
@@ -243,20 +245,22 @@ extension PartitionMachine {
             return replica.reject(.leaderAlive, to: from, header, in: &turn)
         }
         guard admits(header, from: from, in: &turn) else { return }
-        // The sender may already be the leader, which requests a late member's promise for its current ballot.
+        // The sender may already be the leader: a leader requests promises for its current ballot from the members that
+        // missed the election.
         let timeout = replica.settings.electionTimeout
         electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
         if let register = turn.store.register.value, register.isLarge {
-            // This message overtakes the promise, and makes the candidate keep waiting. Older releases ignore it.
+            // This message overtakes the large promise, and makes the candidate keep waiting. Older releases ignore it.
             turn.send(.preVoteGranted, to: from, header)
         }
         guard transfersLogs else { return }
         turn.sendWhenDurable(replica.logTransfer.report(under: replica.state.membership), to: from, header)
     }
 
-    /// Whether there was recent contact with a leader other than the candidate, and its connection is still open.
+    /// Whether there was recent contact with a leader other than the candidate, and the connection to that leader is
+    /// still open.
     func hasLiveLeader(besides candidate: NodeID, now: UInt64) -> Bool {
         let timeout = replica.settings.electionTimeout / 2
         if let leadership { return now < leadership.confirmation.confirmedAt + timeout }

@@ -13,16 +13,19 @@ extension PartitionMachine {
     /// quarantine.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
     public var integrityWork: IntegrityWork { replica.integrity.work }
-    /// How often a leader's claim differed from this replica's versions, although both were given the same records.
+    /// How often the versions that a leader sent for verification differed from this replica's versions, although both
+    /// replicas were given the same records.
     public var mismatches: UInt64 { replica.mismatches }
 
     /// The ballot under which this machine leads; `nil` when it does not.
     public var leadingBallot: Ballot? { leadership?.ballot }
 
-    /// Whether this leader knows every key, and every key is chosen in every active member set.
+    /// Whether this leader has completed its sync: it knows every key's record, and each of these records is chosen in
+    /// every active member set.
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
-    /// Whether this leader cannot serve any request, because too few members are reachable to learn the keys.
+    /// Whether this leader cannot serve any request, because too few members are reachable to determine the keys'
+    /// chosen records.
     public var lacksQuorumToSync: Bool {
         leadership?.isComplete == false && replica.quorumRejection(isWrite: true) != nil
     }
@@ -32,16 +35,16 @@ extension PartitionMachine {
         (leadership?.repair?.lastProgressAt).map { $0 >= time } ?? false
     }
 
-    /// The number of keys that this leader cannot serve, because its record is corrupt and no other member has supplied
-    /// an intact one.
+    /// The number of keys that this leader cannot serve, because its own record of the key is corrupt and no other
+    /// member has supplied an intact record.
     public var corruptCount: Int { leadership?.knownKeys.corruptCount ?? 0 }
 
     /// The members that are not known to have every record; empty unless this machine leads.
     ///
     /// A member that is only briefly behind is not listed. A member that has not acknowledged a chosen proposal is
-    /// listed after two resends without a response. This node is listed once its own disk has been busy for the
-    /// duration of two resends, while it is quarantined, and during the integrity check that precedes dropping a
-    /// replica. Cost: O(writes that some member has not acknowledged).
+    /// listed after two resends without a response. This node itself is listed in three cases: its own disk has been
+    /// busy for the duration of two resends, it is quarantined, or it is running the integrity check that precedes
+    /// dropping a replica. Cost: O(writes that some member has not acknowledged).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
@@ -57,8 +60,8 @@ extension PartitionMachine {
     /// How many milliseconds this leader's latest proposals have waited for their quorum; 0 unless it leads.
     package func commitDelay(now: UInt64) -> UInt64 { leadership?.commitDelay.milliseconds(now: now) ?? 0 }
 
-    /// The members that have not voted for this leader's oldest uncommitted proposal. If there is no such proposal, the
-    /// members that have not responded to the latest confirmation round.
+    /// The members that this leader is waiting for: those that have not voted for its oldest uncommitted proposal or,
+    /// if there is no such proposal, those that have not responded to the latest confirmation round.
     package var awaited: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
@@ -73,8 +76,8 @@ extension PartitionMachine {
         }.map(\.element)
     }
 
-    /// The position of the walk in progress, which belongs to the leader's sync or to the repair of a member; `nil` if
-    /// there is none. O(1).
+    /// The position of the walk (a comparison of the members' keys, in key order) that is in progress for the leader's
+    /// sync or for the repair of a member; `nil` if there is none. O(1).
     public var walk: WalkPosition? {
         if let sync = leadership?.sync {
             return WalkPosition(buckets: sync.walking, after: sync.after, isFinished: sync.isWalked)
@@ -93,8 +96,8 @@ extension PartitionMachine {
     /// Returns the changes after `version`, for watchers. If `version` is `nil`, returns only the version from which
     /// changes can be reported. Every write that is acknowledged from then on will be reported.
     ///
-    /// Cost: O(log changes). If `version` is older than the log, as after an election, the cost is
-    /// O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.
+    /// Cost: logarithmic in the size of the change log. If `version` is older than the change log, as after an
+    /// election, the cost is O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.
     /// - Parameter prefix: changes of keys without this prefix may be omitted.
     public mutating func changes(
         after version: Version?, prefix: [UInt8] = [], limit: Int, now: UInt64, store: some ReplicaStore
@@ -106,7 +109,7 @@ extension PartitionMachine {
 
 /// The progress of a leader's walk through the keys. It is for display only, and no decision depends on it.
 public struct WalkPosition: Hashable, Sendable {
-    /// The buckets in which members differ. Only keys in these buckets are compared.
+    /// A bit mask of the digest buckets in which members differ. Only keys in these buckets are compared.
     public var buckets: UInt64
     /// The walk's position: it has passed every key up to and including this one; `nil` at its beginning.
     public var after: Key?

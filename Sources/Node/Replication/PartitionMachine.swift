@@ -18,8 +18,8 @@ public struct PartitionMachine: Sendable {
     var expiredCandidacies: Int = 0
     /// The lowest membership epoch that this machine accepts; see `Input.fence`.
     public var fence: UInt64 = 0
-    /// A newer membership that the leader is expected to introduce, and the time until which this node waits for the
-    /// leader.
+    /// A newer membership that this follower has received but not adopted, and the time until which the follower waits
+    /// for its leader to switch to that membership.
     var announced: (membership: Membership, until: UInt64)?
 
     var random: SplitMix64
@@ -32,8 +32,8 @@ public struct PartitionMachine: Sendable {
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausibleLimit
     var leadershipRequestedAt: UInt64
-    /// This node's last leadership that has ended; `nil` if that leadership left the tombstone of an expired key
-    /// uncommitted.
+    /// This node's most recently ended leadership; `nil` if there is none, or if that leadership left the tombstone of
+    /// an expired key uncommitted.
     package private(set) var lastEnd: LeadershipEnd?
 
     /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
@@ -42,8 +42,8 @@ public struct PartitionMachine: Sendable {
         set { replica.verifiesReads = newValue }
     }
 
-    /// Whether this node, when it leads, releases a transaction's writes with one message. All members must understand
-    /// `apply`.
+    /// Whether this node, when it leads, has its followers store a committed transaction's writes with one `apply`
+    /// message instead of an `accept` for each write. All members must understand `apply`.
     public var sendsApply: Bool {
         get { replica.sendsApply }
         set { replica.sendsApply = newValue }
@@ -106,8 +106,9 @@ public struct PartitionMachine: Sendable {
             replica.markConnected(node)
             leadership?.resendSoon()
         case .corruptRecord(let key):
-            // A leader settles the key immediately, as if a client had requested it. A follower need not do anything,
-            // because its digest differs and its leader compares digests. A sole replica has no peer to query.
+            // A leader restores the key's record from its peers immediately, as if a client had requested the key. A
+            // follower need not do anything, because its digest differs and its leader compares digests. A sole replica
+            // has no peer to query.
             guard leadership != nil, replica.electorate.nodes.count > 1,
                 case .corrupt = turn.store.record(of: key)
             else { return }
@@ -170,8 +171,8 @@ public struct PartitionMachine: Sendable {
         closeIfDrained(in: &turn)
     }
 
-    /// Adopts a new policy. A leader that used the old policy's quorum sizes resigns, because records that it
-    /// considered chosen may not be chosen under the new sizes.
+    /// Adopts a new replication policy. A leader that used the old policy's quorum sizes resigns, because records that
+    /// it considered chosen may not be chosen under the new sizes.
     private mutating func count(by policy: ReplicationPolicy, in turn: inout Turn<some ReplicaStore>) {
         guard policy != replica.policy else { return }
         replica.policy = policy

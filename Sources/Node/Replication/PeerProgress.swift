@@ -5,14 +5,15 @@ struct PeerProgress: Sendable {
     /// Whether the member has promised this leader's ballot.
     var hasPromised = false
     var preparedAt: UInt64 = 0
-    /// The buckets in which the member may lack records.
+    /// A bit mask of the digest buckets in which the member may lack records.
     var lackingBuckets: UInt64 = 0
-    /// The buckets in which the member's digest differed from the leader's when both promised.
+    /// A bit mask of the buckets in which the member's digest differed from the leader's when both promised.
     private(set) var differingBuckets = UInt64.max
-    /// Whether the member was empty when it promised and has not been repaired yet. All its records then came from this
-    /// leader.
+    /// Whether the member was empty when it promised and has not been repaired yet. If so, all records that the member
+    /// has now came from this leader.
     var isNew = false
-    /// The earliest time at which a repair of the member may start. Repairs are postponed when its records are corrupt.
+    /// The earliest time at which a repair of the member may start. Repairs are postponed when the member's records are
+    /// corrupt.
     var repairableAt: UInt64 = 0
     /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
@@ -33,8 +34,8 @@ struct PeerProgress: Sendable {
 extension Leadership {
     func isInSync(_ index: Int) -> Bool { peers[index].isInSync && repair?.member != index }
 
-    /// Records that these members may lack the newest record of the key. The leader itself is never marked, because the
-    /// other members are compared with it.
+    /// Records that these members may lack the newest record of the key. The leader itself is never marked, because its
+    /// records are the reference for the other members.
     mutating func markMayLack(_ key: Key, of set: Electorate.Set) {
         let bit = PartitionDigest.bit(of: key)
         for index in peers.indices where set & ~ownBit & Electorate.bit(at: index) != 0 {
@@ -42,7 +43,7 @@ extension Leadership {
         }
     }
 
-    /// Makes every request that still awaits a response due for resending.
+    /// Schedules every request that still awaits a response for resending at the next opportunity.
     mutating func resendSoon() {
         proposals.resendSoon()
         for key in queries.keys { queries[key]?.sentAt = 0 }

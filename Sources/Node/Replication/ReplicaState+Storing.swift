@@ -12,8 +12,8 @@ extension ReplicaState {
         claims.wrote(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
         let before = store.sum(ofBucket: bucket)
-        // No member writes an older version over a newer one. The newer version is therefore a result of corruption,
-        // and was never added to the digest.
+        // No member writes an older version over a newer one. If the stored version is newer, it is therefore a result
+        // of corruption, and was never added to the digest.
         if case .found(let old) = held, old > record.version {
             store.put(key, record, replacing: .corrupt)
         } else {
@@ -22,8 +22,8 @@ extension ReplicaState {
         integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
     }
 
-    /// Corrects the range sums for the puts that could not look up the replaced version, because the backend was
-    /// unavailable.
+    /// Corrects the integrity check's `RangeSums` for the puts that could not look up the replaced version, because the
+    /// backend was unavailable.
     mutating func settleReplacements(store: inout some ReplicaStore) {
         while let (key, replaced) = store.settleReplacement() {
             let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
@@ -35,8 +35,8 @@ extension ReplicaState {
     /// Stores a record unless the same or a newer one is present. Returns whether the store now has this record or a
     /// newer one. Only then may this node's vote count.
     ///
-    /// Stores return versions without verifying them. A stored version that is not older therefore counts only after
-    /// its record has been read, because it may be a result of corruption.
+    /// Stores return versions without verifying them, so a stored version may be a result of corruption. If the stored
+    /// version is the same or newer, it is therefore trusted only after its record has been read.
     @discardableResult
     mutating func storeIfNewer(_ key: Key, _ record: Record, store: inout some ReplicaStore) -> Bool {
         let held = store.version(of: key)
@@ -56,14 +56,16 @@ extension ReplicaState {
             if record.version > kept.version { put(key, record, replacing: held, store: &store) }
             return true
         case .absent:
-            // The record had a version a moment ago, or could not be read.
+            // The record has disappeared: a moment ago, the lookup of its version found one or failed.
             put(key, record, replacing: .corrupt, store: &store)
             return true
         case .unreadable:
             return false
         case .corrupt:
-            // A delayed record must not replace a newer one from the same leader, which may have been chosen with this
-            // node's vote. A later leader knows every chosen record without this node's response.
+            // The stored record is corrupt, but a delayed record must still not replace a newer record from the same
+            // leader, because the newer record may have been chosen with this node's vote. Once a higher ballot is
+            // promised this no longer matters, because the later leader knows every chosen record without this node's
+            // response.
             if let newest = recent.newest(of: key), newest > record.version, newest.ballot >= state.promised {
                 return false
             }

@@ -13,14 +13,15 @@ struct ReplicaState: Sendable {
     var recent: RecentChanges
     var logTransfer: LogTransfer
     var integrity: Integrity
-    /// Empty unless this node leads. It is kept here because every write to the store has to update it.
+    /// The versions that the leader has its followers verify; empty unless this node leads. They are kept here because
+    /// every write to the store has to update them.
     var claims = VersionClaims()
     /// The backup scans; empty unless this node leads. They are kept here because every write to the store has to
     /// update them.
     var backups = BackupScans()
     var verifiesReads = false
     var sendsApply: Bool = false
-    /// The number of claims whose versions differed from this replica's although the digests agreed.
+    /// The number of `VersionClaim`s whose versions differed from this replica's although the digests agreed.
     var mismatches: UInt64 = 0
     /// The peers whose connection closed, in ascending order.
     private(set) var lost: [NodeID] = []
@@ -48,8 +49,8 @@ struct ReplicaState: Sendable {
         recent = RecentChanges(
             capacity: settings.recentChanges,
             last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),
-            // An empty member may have joined after many changes. One with records may have missed changes since its
-            // last promise.
+            // An empty member may have joined after many changes. A member with records may have missed changes since
+            // its last promise.
             newest: store.digest == PartitionDigest()
                 ? nil : max(store.newest, Version(ballot: state.promised, sequence: 0)))
     }
@@ -131,7 +132,7 @@ struct ReplicaState: Sendable {
         integrity.attest(key, is: version, isAlone: isAlone, store: store)
     }
 
-    /// The key's record; `.unreadable` unless it is attested to be the one that this replica stored last.
+    /// The key's record; `.unreadable` unless `attest` shows that it is the record that this replica stored last.
     mutating func attestedRecord(of key: Key, store: some ReplicaStore) -> Found<Record> {
         let found = store.record(of: key)
         guard found.isDefinite else { return found }
@@ -139,9 +140,10 @@ struct ReplicaState: Sendable {
         return found
     }
 
-    /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a record that
-    /// the backend was hiding, that record is still in the sums, and would be attested if it reappeared after the
-    /// purge.
+    /// Whether this replica holds exactly this tombstone, and the tombstone's key range matches its checksum. The range
+    /// must be checked because a corrupt backend may have been hiding an older record of the key when the tombstone was
+    /// written. That record would still be included in the checksum, and would pass as intact if it reappeared after
+    /// the purge.
     mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
         guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
         guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }

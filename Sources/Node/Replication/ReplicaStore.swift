@@ -1,8 +1,8 @@
 public import KVProtocols
 
-/// One partition's durable state, as its machine sees it. Changes are visible immediately, and become durable later.
-/// Messages that depend on a change go into `Output.afterPersist`, and are sent only once everything staged before them
-/// is on disk.
+/// One partition's durable state, as its `PartitionMachine` sees it. Changes are visible immediately, and become
+/// durable later. Messages that depend on a change go into `Output.afterPersist`, and are sent only once all earlier
+/// changes are on disk.
 public protocol ReplicaStore {
     /// The state as last saved.
     var state: PartitionState { get }
@@ -12,16 +12,17 @@ public protocol ReplicaStore {
     var newest: Version { get }
     /// The digest of all records put and not purged, whether or not the backend still has them.
     var digest: PartitionDigest { get }
-    /// The key of the digest's hash: the same on every member.
+    /// The seed of the hash function that the digest uses. It is the same on every member.
     var digestSeed: UInt64 { get }
 
     /// The transaction record as last saved.
     var register: Found<Register> { get }
 
-    /// The version that was saved when the replica was quarantined; `nil` if it is not quarantined.
+    /// The highest version that the replica had stored when it was quarantined; `nil` if it is not quarantined.
     var quarantine: Version? { get }
 
-    /// One sum of the digest, without the marks that `digest` adds for records that failed their checksum. O(1).
+    /// The digest's sum for one bucket. Unlike `digest`, it is not altered to show records that failed their checksum.
+    /// O(1).
     func sum(ofBucket bucket: Int) -> UInt64
 
     func version(of key: Key) -> Found<Version>
@@ -30,8 +31,9 @@ public protocol ReplicaStore {
     /// Stores a record. `replacing` is the stored version, as far as it is known. `.absent` and `.found` are trusted
     /// and cost no lookup. With any other value, the store itself determines which version to subtract from its digest.
     mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>)
-    /// Looks up the version that an earlier `put` replaced, for one key, and corrects the digest. A `put` cannot do
-    /// this while the backend is unavailable. Until all such keys are settled, `versions` returns `.unreadable`.
+    /// Completes one earlier `put` that could not look up the version that it replaced, because the backend was
+    /// unavailable: looks up that version and corrects the digest. Until all such puts are completed, `versions`
+    /// returns `.unreadable`.
     /// - Returns: the key and the replaced version; `nil` if no key is left, or the backend is still unavailable. The
     ///   default implementation returns `nil`.
     mutating func settleReplacement() -> (key: Key, replaced: Version?)?
@@ -45,25 +47,28 @@ public protocol ReplicaStore {
     mutating func wipe()
 
     /// At most `limit` of the keys that changed most recently before a restart, oldest first and each once, with their
-    /// stored versions. The list may be incomplete if a complete one would be expensive; missing keys only cost a walk.
+    /// stored versions. The list may be incomplete if a complete list would be expensive. Missing keys are harmless: a
+    /// leader then finds the differences by comparing all keys.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
     /// Whether the key's version, or its record if `value` is set, can be read without waiting for a slow disk. If not,
-    /// the store starts to fetch it, and `Input.prefetched` follows. Reading it anyway is correct, but blocks the node.
+    /// the store starts to fetch the data, and `Input.prefetched` follows. Reading the key anyway is correct, but
+    /// blocks the node.
     func prefetch(_ key: Key, value: Bool) -> Bool
 
-    /// Whether this step has started a fetch or encountered a pending one. Scans that need a fetch report the store as
-    /// unreadable.
+    /// Whether the machine's current step has started a fetch or encountered a pending fetch. Scans that need a fetch
+    /// report the store as unreadable.
     var isPrefetching: Bool { get }
 
-    /// The value that replaces an uncommitted record of an absent key. `nil` writes a tombstone.
+    /// The value that a leader writes to overwrite a member's uncommitted record of a key that is absent on the leader.
+    /// With `nil`, the leader writes a tombstone.
     var valueOfAbsentKey: [UInt8]? { get }
 
     /// Whether background scans, which no request waits for, may run now.
     var hasTimeForScans: Bool { get }
 
-    /// Whether background work, which no request waits for, may continue in this turn of the node. If not, a later tick
-    /// or resend resumes the work.
+    /// Whether background work, which no request waits for, may continue in this turn of the node's event loop. If not,
+    /// a later tick or resend resumes the work.
     var hasTimeInTurn: Bool { get }
 
     /// Whether a full disk can make this many more bytes durable and still store deletes. The default is `true`.
@@ -75,7 +80,8 @@ public protocol ReplicaStore {
     /// to `last` or has at least `limit` entries.
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage>
 
-    /// Completes a verified page of a walk: records that are known to fail their checksum get the version `.zero`.
+    /// Finishes a verified page of keys and versions for sending: records that are known to fail their checksum get the
+    /// version `.zero`.
     func walked(_ page: WalkPage, after: Key?) -> WalkPage
 
     /// The tombstones among the next `limit` keys after `after`, in ascending order of key. Returns `nil` if the store
@@ -103,8 +109,8 @@ public enum Found<Value: Sendable>: Sendable {
     case found(Value)
     /// The stored record fails verification. It counts as neither present nor absent, and is replaced.
     case corrupt
-    /// The store temporarily cannot determine whether there is a record. The result does not count, and any existing
-    /// record is kept.
+    /// The store temporarily cannot determine whether there is a record. No decision may be based on this result, and
+    /// any existing record is kept.
     case unreadable
 
     /// Whether the lookup has a definite result: the record is either present or absent.

@@ -1,5 +1,6 @@
-/// The last response to a series of numbered requests. Links preserve order, so while responses keep arriving, a
-/// request after the last acknowledged one is queued, not lost. Resending it would only slow a slow link further.
+/// Tracks the last response to a series of numbered requests, to avoid needless resends. Links preserve order, so while
+/// responses keep arriving, a request after the last acknowledged request is queued, not lost. Resending that request
+/// would only slow a slow link further.
 struct ResponseProgress: Sendable {
     private var last: (number: UInt64, at: UInt64)?
 

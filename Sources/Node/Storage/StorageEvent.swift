@@ -9,17 +9,17 @@ public enum StorageEvent: Sendable {
     case flushed(UInt64)
     /// No further entries become durable until the data directory is reopened.
     case failed(StorageError)
-    /// The disk is full: staged entries wait, are not durable, and are retried automatically. Reported once per
-    /// shortage.
+    /// The disk is full. The entries that are queued for the journal are not durable yet, and writing them is retried
+    /// automatically. Reported once each time the disk fills up.
     case journalFull(StorageError)
     /// The journal accepts entries again.
     case spaceReturned
     /// The backend rejected a batch (`.full`, `.readOnly`); it is retried automatically. Reported for every attempt.
     case flushFailed(StorageError)
-    /// The scrub read this record from the backend twice, and it was unreadable or failed verification. The overlay may
-    /// have a newer record by now.
+    /// The scrub read this record from the backend twice, and the record was unreadable or failed verification. The
+    /// write buffer may have a newer record by now.
     case corruptRecord(PartitionID, Key, StorageError)
-    /// The scrub could not read the rest of the backend's partition, not even its keys. Reported once per pass.
+    /// The scrub could not read the rest of this partition from the backend, not even the keys. Reported once per pass.
     case unreadable(PartitionID, StorageError)
     /// The backend's records of the partition did not match their stored digest when the scrub read them: some are
     /// missing from the disk or have reappeared, or a flush was in progress.
@@ -29,12 +29,12 @@ public enum StorageEvent: Sendable {
     case unverified(PartitionID)
     /// The stored state of the partition fails verification. It is rewritten automatically.
     case corruptState(PartitionID, StorageError)
-    /// The backend holds expired values of these keys. The overlay may have newer ones.
+    /// The backend holds expired values of these keys. The write buffer may have newer values.
     case expired(PartitionID, [Key])
     /// The scrub has completed a pass over the whole backend.
     case scrubbed(ScrubPass)
     /// This scan returned the key, but a lookup did not. The backend's index is corrupt, or the key was just purged.
     case unreachable(Key, ScanRequest)
-    /// Reader threads have completed reads.
+    /// The reader threads have completed some background reads of the backend.
     case prefetched
 }

@@ -3,11 +3,14 @@ import KVProtocols
 /// Restores the storage's state at startup: loads the backend's metadata, and then replays every journal entry that the
 /// backend lacks, in order.
 ///
-/// Replaying a suffix of the journal that covers everything after the checkpoint produces the correct content from any
-/// state that a crash during a flush leaves, however often the replay is repeated. Each entry specifies an end result
-/// that does not depend on the previous state, and the suffix contains the last entry of each key that the interrupted
-/// flush may have changed. Digests are updated from the versions found during the replay. If the stored digests may not
-/// match the stored content, they are recomputed and checked against the manifest.
+/// The replay is idempotent, and gives the correct content whatever state a crash during a flush has left, provided
+/// that it covers every entry after the checkpoint. There are two reasons: each entry specifies an end result that does
+/// not depend on the previous state, and the replayed entries include the last entry of each key that the interrupted
+/// flush may have changed.
+///
+/// Digests are updated from the versions found during the replay. If the stored digests may not match the stored
+/// content, they are recomputed and checked against the manifest. The manifest summarizes what each partition must
+/// contain after a flush, and is stored when that flush begins.
 struct StorageOpening {
     let view: StorageView
     private let directory: UInt64
@@ -16,7 +19,8 @@ struct StorageOpening {
     private(set) var applied: UInt64?
     /// The partitions whose digests are recomputed from their records after the replay.
     private var stale: Set<Int> = []
-    /// The amount to add to the total of each partition's digest to get the true total; `nil` where that is unknown.
+    /// For each partition, the amount to add to the total of the replayed digest to get the total that the digest
+    /// should have; `nil` if the amount is unknown.
     private var corrections: [UInt64?]
     private var manifest: StorageManifest?
     /// The partitions whose state differs from the manifest.
@@ -84,12 +88,13 @@ struct StorageOpening {
                     + "or \(StorageError.rebuildAdvice)")
         }
         for partition in stale.sorted() { try settleDigest(of: partition) }
-        // The disk still has to find space for the replayed entries, so they count like any other unflushed writes.
+        // The replayed entries still need disk space in the backend, so they count like any other unflushed writes.
         view.active.journalBytes = view.active.bytes
         return recovered
     }
 
-    /// The manifest that the latest flush stored when it began; `nil` if there is none that applies.
+    /// Reads the manifest that the latest flush stored when it began. Returns `nil` if the backend is not durable, has
+    /// no manifest, or has one for another digest seed.
     private func storedManifest() throws(StorageError) -> StorageManifest? {
         guard let applied, let bytes = try view.backend.metadata(.node, StorageManifest.name) else { return nil }
         guard let manifest = bytes.withUnsafeBytes({ StorageManifest($0, partitions: partitions) }),
@@ -111,7 +116,8 @@ struct StorageOpening {
     }
 
     /// Recomputes a partition's digest from its records, and adopts the result if it has the expected total. Otherwise
-    /// the partition keeps a digest that shows the loss.
+    /// records were lost or reverted, and the partition gets a digest that disagrees with its records, so that the loss
+    /// remains detectable.
     private mutating func settleDigest(of partition: Int) throws(StorageError) {
         let replayed = view.digests[partition]
         try view.recomputeDigest(of: PartitionID(UInt16(partition)))
@@ -199,8 +205,8 @@ struct StorageOpening {
         return entry.partition.map { Int($0.rawValue) }
     }
 
-    /// The version that a replayed entry replaces. A corrupt record's version cannot be subtracted, so the digest is
-    /// then recomputed.
+    /// The version that a replayed entry replaces. If the record is corrupt, its version cannot be subtracted from the
+    /// digest, so the digest is marked for recomputation.
     private mutating func currentVersion(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
         do {
             return try view.version(partition, key)

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// A loop of steps, such as the journal's or the flusher's. A dedicated thread usually runs them. A simulation runs
-/// them itself, one at a time and in random order.
+/// Background work that is divided into steps, such as the journal's or the flusher's. A dedicated thread usually runs
+/// the steps. A simulation runs the steps of all workers itself, one at a time and in random order.
 protocol StorageWorker: AnyObject, Sendable {
     /// Does the next piece of work, if there is any, without waiting.
     func step() -> WorkerStep

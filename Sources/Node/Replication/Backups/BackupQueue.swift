@@ -1,12 +1,13 @@
 import KVProtocols
 
-/// The numbered records of a scan that its client has not acknowledged.
+/// The records of a backup scan that the client has not acknowledged. They are addressed by their offset among all
+/// records of the scan.
 struct BackupQueue: Sendable {
     /// The size limit of a reply. A larger record is sent in a reply of its own.
     private static let replyBytes = 1 << 20
 
     private var records: [KeyRecord] = []
-    /// The position of `records[0]` among all records of the scan.
+    /// The offset of `records[0]` among all records of the scan.
     private var base: UInt64 = 0
     private var sentCount = 0
     private(set) var unsentBytes = 0

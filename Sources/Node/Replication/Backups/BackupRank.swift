@@ -1,4 +1,4 @@
-/// The priority of a scan, which decides which scan is dropped when a node has too many.
+/// The priority of a backup scan, which decides which scan is dropped when a node has too many.
 package struct BackupRank: Comparable, Sendable {
     /// The idle time, in milliseconds, after which a scan counts as abandoned. An active client is never idle this
     /// long.
@@ -20,8 +20,9 @@ package struct BackupRank: Comparable, Sendable {
         (one.priority, one.usedAt) < (other.priority, other.usedAt)
     }
 
-    /// The running scans of this rank's read-only token, if a new scan would give that token more than half of the
-    /// node's scans; otherwise `nil`. The new scan may then replace only one of the token's own scans.
+    /// Enforces that one read-only token gets at most half of a node's scans. If a new scan with this rank would exceed
+    /// that share, returns the token's running scans, and the new scan may replace only one of those. Otherwise returns
+    /// `nil`.
     package func exhaustedShare(of running: [BackupRank], limit: Int) -> [BackupRank]? {
         guard reader != nil, case let own = running.filter({ $0.reader == reader }), own.count >= limit - limit / 2
         else { return nil }

@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The point in time of a backup. It includes every write that had a version at that moment. A cut never splits a
-/// transaction, because a transaction's writes get their versions together.
+/// The point in time that a backup captures. A cut includes every write that had been assigned a version at that
+/// moment. It never splits a transaction, because a transaction's writes get their versions together.
 struct BackupCut: Sendable {
     private let next: Version
     /// The time of the cut, in milliseconds since 1970. The whole scan evaluates expiry at this time.
@@ -15,10 +15,10 @@ struct BackupCut: Sendable {
     func includes(_ version: Version) -> Bool { version < next }
 }
 
-/// Reads a partition as of a cut while writes continue, by copy-on-write.
+/// Reads a partition as of a `BackupCut` while writes continue, by copy-on-write.
 ///
-/// The first write to a key ahead of the scan queues the old record for the client, and the scan skips records that are
-/// newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
+/// The first write to a key that the scan has not reached yet queues the old record for the client, and the scan skips
+/// records that are newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
 struct BackupScan: Sendable {
     /// The limits of one step. A step delays the node's other work, so it must be short.
     private static let stepBytes = 256 << 10
@@ -39,7 +39,8 @@ struct BackupScan: Sendable {
     private var failure: BackupReply.State?
     private var writesSinceStep = 0
     private var stalls = 0
-    /// The number of ranges when the scan last had to wait for a page of keys.
+    /// The value of `Integrity.rangeCount` when the scan last had to wait for a page of keys. An increase shows that
+    /// the integrity check is making progress.
     private var awaitedRanges = 0
     private let maximumUnsentBytes: Int
     var rank: BackupRank
@@ -62,10 +63,14 @@ struct BackupScan: Sendable {
     /// Whether the scan holds records or may still queue some.
     var isActive: Bool { failure == nil && !(isScanned && queue.isEmpty) }
 
-    /// Queues the key's current record if the scan still needs it. Must be called before the record is replaced by one
-    /// with `version`.
+    /// Queues the key's current record if the scan still needs that record. Must be called before the record is
+    /// replaced.
+    /// - Parameters:
+    ///   - held: the version that the store has for the key.
+    ///   - version: the version of the record that will replace it.
     mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
-        // A write within the cut completes a transaction or repairs a record, and the scan reads it later.
+        // A write whose version is within the cut completes a transaction or repairs a record, and the scan reads the
+        // new record later.
         guard failure == nil, !isScanned, isAhead(key), key.bytes.starts(with: prefix), !cut.includes(version) else {
             return
         }
@@ -80,13 +85,13 @@ struct BackupScan: Sendable {
     /// Advances the scan, and returns the next records for the client.
     /// - Parameter keys: how many keys to scan if there were no writes since the last step.
     /// - Parameter held: the version of the oldest write that is not in the store yet, because its transaction is not
-    ///   committed.
+    ///   committed. The scan waits while the cut includes that write.
     mutating func step(
         _ request: BackupRequest, keys: Int, held: Version?, integrity: inout Integrity, store: some ReplicaStore
     ) -> BackupReply {
         if let failure { return BackupReply(failure) }
         let offset = request.cursor?.offset ?? 0
-        // A delayed duplicate request also fails this check, so the scan itself must survive.
+        // A delayed duplicate request also fails this check, so only the request fails, and the scan continues.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
         let (before, rangesBefore) = (position, awaitedRanges)
         if offset == queue.firstUnsent, held.map(cut.includes) != true {
@@ -107,7 +112,8 @@ struct BackupScan: Sendable {
 
     private mutating func advance(keys: Int, integrity: inout Integrity, store: some ReplicaStore) {
         var remaining = keys
-        // Pages end at range boundaries, so they are usually a little shorter than requested.
+        // Pages end at the boundaries of the ranges that `Integrity` verifies, so they are usually a little shorter
+        // than requested.
         while remaining > keys / 2, !isScanned, queue.unsentBytes < Self.stepBytes {
             guard case .intact(let page) = integrity.verify(after: position, keys: remaining, store: store) else {
                 awaitedRanges = integrity.rangeCount

@@ -58,7 +58,8 @@ struct BackupScans: Sendable {
         if !scans.isEmpty { scans.removeAll { now >= $0.rank.usedAt + Self.idleMilliseconds } }
     }
 
-    /// Finds the request's scan. The prefix must match too, because permissions were checked against it.
+    /// Finds the request's scan. The prefix must match too, because the client's permissions were checked against the
+    /// request's prefix.
     private func index(of request: BackupRequest) -> Int? {
         scans.firstIndex { scan in
             scan.id == request.id && scan.prefix == request.prefix && scan.name == (request.cursor?.scan ?? scan.name)

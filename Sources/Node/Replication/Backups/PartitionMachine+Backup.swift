@@ -15,9 +15,10 @@ extension PartitionMachine {
 
     /// Starts or continues a point-in-time scan, reading a bounded number of keys.
     ///
-    /// The records may not be committed yet. After `.complete`, the caller must pass a barrier under the same ballot.
-    /// - Parameter wall: milliseconds since 1970.
-    /// - Returns: the reply, and a corrupt record that has to be repaired before the scan can continue.
+    /// The records may not be committed yet. After `.complete`, the caller must run an `Operation.barrier` successfully
+    /// under the same ballot.
+    /// - Parameter wall: the current time, in milliseconds since 1970.
+    /// - Returns: the reply, and the key of a corrupt record that has to be repaired before the scan can continue.
     public mutating func backUp(
         _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
@@ -52,10 +53,11 @@ extension PartitionMachine {
             store: store)
     }
 
-    /// Raises the ballot counter to at least `counter` by an ordinary re-election, as if a member had reported a higher
-    /// promise. The promises make this version floor durable.
+    /// Sets a version floor for a restore: raises the ballot counter, and with it all future versions, to at least
+    /// `counter`. This is done by an ordinary re-election, as if a member had reported a higher promise. The promises
+    /// make the floor durable.
     mutating func raiseBallot(to counter: UInt64, in turn: inout Turn<some ReplicaStore>) {
-        // A leader that could not be re-elected must keep serving reads.
+        // Do not step down if the re-election would fail, because the leader must keep serving reads.
         guard let ballot = leadingBallot, ballot.counter < counter, counter <= CounterRange.limit / 2,
             !replica.diskIsFull, replica.quorumRejection(isWrite: true) == nil
         else { return }

@@ -7,8 +7,8 @@ struct Electorate: Hashable, Sendable {
     let nodes: [NodeID]
     private let members: Set
     private let previous: Set
-    /// The quorum sizes of the current members; the previous members have their own, because a change of sizes is a
-    /// move.
+    /// The quorum sizes of the current members. The previous members have separate sizes, because changing the sizes is
+    /// a membership change too.
     private let quorum: Quorum
     private let previousQuorum: Quorum
 
@@ -56,8 +56,8 @@ struct Electorate: Hashable, Sendable {
         reaches(set, members) { $0 / 2 + 1 } && (previous == 0 || reaches(set, previous) { $0 / 2 + 1 })
     }
 
-    /// Whether the set contains a write quorum of the previous members of a move, so that a record stored on it is
-    /// chosen in that member set.
+    /// Whether the set contains a write quorum of the previous members of a move. A record that these nodes store is
+    /// chosen in the previous member set.
     func isWriteQuorumOfPrevious(_ set: Set) -> Bool {
         previous != 0 && reaches(set, previous, previousQuorum.write)
     }

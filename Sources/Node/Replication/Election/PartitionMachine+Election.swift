@@ -22,8 +22,10 @@ struct Candidacy: Sendable {
 /// Rule 1: becoming the leader. A member without contact with a leader first requests pre-votes, which change no state.
 /// Once R members of each set have granted them, it durably raises its ballot and requests promises.
 extension PartitionMachine {
-    /// Schedules the next request for pre-votes. After a leader fails, the members try in order of preference, a short
-    /// time apart, so that competing candidates are rare. Otherwise they try after a random fraction of the timeout.
+    /// Schedules the next request for pre-votes.
+    /// - Parameter first: whether this is the first attempt, for example after a leader has failed. The members then
+    ///   try in order of preference, a short time apart, so that competing candidates are rare. Later attempts follow
+    ///   after a random fraction of the election timeout.
     mutating func scheduleElection(now: UInt64, first: Bool) {
         if first {
             let reachable = replica.electorate.nodes.filter { !replica.lost.contains($0) }
@@ -53,7 +55,8 @@ extension PartitionMachine {
         }
     }
 
-    /// The header with the ballot that a candidate is about to raise.
+    /// The header of a candidate's messages. It contains the ballot that the candidate proposes, which may be higher
+    /// than its promise.
     private var header: Header {
         Header(
             epoch: replica.state.membership.epoch, ballot: candidacy?.ballot ?? replica.state.promised,
@@ -84,7 +87,8 @@ extension PartitionMachine {
         guard let candidacy, candidacy.phase == .preVoting,
             replica.electorate.isReadQuorum(candidacy.supporters)
         else { return }
-        // If R is small, other members may still be in contact with a leader, so they get a short time to decline.
+        // If the read quorum is small, other members may still be in contact with a leader, so they get a short time to
+        // reject the pre-vote.
         let waited =
             turn.now + replica.settings.electionTimeout >= candidacy.timesOutAt + replica.settings.retransmit
         let reachable = replica.reachable
@@ -137,7 +141,8 @@ extension PartitionMachine {
     mutating func preVoteGranted(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
         guard let current = candidacy, current.ballot == header.ballot else { return }
         guard current.phase == .preVoting else {
-            // The member's promise is in transit. A new ballot would only restart the transmission.
+            // A grant in this phase means that the member's promise is large and still in transit. Keep waiting,
+            // because a new ballot would only restart the transmission.
             let deadline = turn.now + promiseTimeout
             candidacy?.timesOutAt = max(current.timesOutAt, deadline)
             return
@@ -202,15 +207,15 @@ extension PartitionMachine {
             }
             leadership?.resendSoon()
         case .ballot:
-            // Ignore the rejection of a delayed pre-vote request if its cause is the ballot that this same pre-vote led
-            // to.
+            // A delayed pre-vote request is rejected if the member has since promised the very ballot that it
+            // announced. Ignore such a rejection.
             guard rejection.promised > header.ballot || candidacy?.phase == .preVoting else { break }
             if let candidacy, candidacy.ballot == header.ballot {
                 self.candidacy = nil
                 scheduleElection(now: turn.now, first: false)
             } else if leadership?.ballot == header.ballot {
-                // One member promised a higher ballot. This leader may still have a quorum, but can use that member
-                // again only under a higher ballot of its own.
+                // One member promised a higher ballot. This leader may still have a quorum, but that member accepts its
+                // messages again only after a re-election with an even higher ballot.
                 close(.ballot, in: &turn)
             }
         case .leaderAlive:

@@ -38,8 +38,8 @@ extension PartitionMachine {
     /// Whether this node is the leader and plans to step down.
     public var isClosing: Bool { leadership?.closing != nil }
 
-    /// While `isDelayed` is set, a closing leader does not step down before its deadline. No safety rule depends on
-    /// this.
+    /// Delays a planned step-down: while `isDelayed` is set, the leader does not step down before the deadline of the
+    /// plan. No safety rule depends on this delay.
     package mutating func delayClosing(_ isDelayed: Bool) { leadership?.isClosingDelayed = isDelayed }
 
     /// Whether this node became the leader at or after `time`, and no other leader has committed anything since `end`.
@@ -60,9 +60,9 @@ extension PartitionMachine {
 }
 
 extension Leadership {
-    /// Schedules the end of this leadership. A new membership takes precedence over other reasons, and a newer
-    /// membership over an older one. The first deadline is kept. Returns whether `reason` is now the reason for
-    /// closing.
+    /// Schedules the end of this leadership. If an end is already scheduled, its deadline is kept, and only a
+    /// membership change can replace its reason: a new membership takes precedence over other reasons, and a newer
+    /// membership over an older one. Returns whether `reason` is now the reason for stepping down.
     mutating func close(_ reason: Closing.Reason, deadline: UInt64) -> Bool {
         guard let closing else {
             self.closing = Closing(reason: reason, deadline: deadline)
@@ -78,8 +78,8 @@ extension Leadership {
     /// quarantined. A leader with a full disk has to reject writes that a quorum of other members could store, and a
     /// stopping leader will be gone soon.
     ///
-    /// The other members must form a quorum without this node, and be reachable now. With fewer, no member could lead,
-    /// and not even reads would be served.
+    /// The other members must form a quorum without this node, and be reachable now. Without such a quorum, no member
+    /// could be elected, and not even reads would be served.
     mutating func transferLeadershipIfUnfit(of replica: inout ReplicaState, now: UInt64) {
         let settings = replica.settings
         let isLeaving = replica.stoppingNodes.contains(replica.me)
@@ -105,9 +105,9 @@ extension Leadership {
             others & Electorate.bit(at: index) != 0
                 && replica.state.membership.members.contains(electorate.nodes[index])
         }
-        // A lagging member can also lead. It fetches the missing records from the other members, so clients wait a
-        // little longer. A member with a full disk is a poor successor: it would have to store the in-flight writes
-        // again, and could serve no more requests than this node.
+        // A lagging member can also lead, but it first fetches the missing records from the other members, so clients
+        // wait a little longer. A member with a full disk is a poor successor: it would have to store the in-flight
+        // writes again, and could not serve more requests than this node.
         let inSync: [Int] = successors.filter(isInSync)
         let successor: Int? =
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }

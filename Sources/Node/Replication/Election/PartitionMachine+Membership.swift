@@ -7,8 +7,8 @@ extension PartitionMachine {
     /// handled with `adoptIfNewer` instead.
     ///
     /// A follower with a live leader notifies the leader of the new membership. The follower stays in the current
-    /// membership until the leader requests its promise in the new one, because the leader's writes cannot finish
-    /// without its followers' responses.
+    /// membership until the leader requests the follower's promise in the new membership, because the leader's writes
+    /// cannot finish without its followers' responses.
     mutating func handleMembership(_ membership: Membership, in turn: inout Turn<some ReplicaStore>) {
         let epoch = replica.state.membership.epoch
         guard membership.epoch > epoch, membership.epoch >= fence else { return }
@@ -25,7 +25,7 @@ extension PartitionMachine {
         }
     }
 
-    /// Adopts the announced membership if the leader has failed, or has not switched to it in time.
+    /// Adopts the pending membership if the leader has failed, or has not switched to that membership in time.
     mutating func adoptAnnounced(in turn: inout Turn<some ReplicaStore>) {
         guard let announced,
             leadership != nil || turn.now >= announced.until || !hasLiveLeader(besides: replica.me, now: turn.now)
@@ -66,8 +66,10 @@ extension PartitionMachine {
         }
     }
 
-    /// Whether this node's records must be wiped. That is the case if the node is rejoining, because its old records
-    /// predate those that were chosen without it, or if the move that removed the node is complete.
+    /// Whether this node's records must be wiped when it adopts `membership`. That is the case if the node is
+    /// rejoining, because its old records predate the records that were chosen without it, or if the move that removed
+    /// the node is complete.
+    /// - Parameter epoch: the epoch of the membership that this node has had so far.
     private func isStale(under membership: Membership, knowing epoch: UInt64, digest: PartitionDigest) -> Bool {
         if let joinEpoch = membership.joinEpoch(of: replica.me), membership.contains(replica.me) {
             return joinEpoch > epoch
@@ -94,8 +96,8 @@ extension PartitionMachine {
             if let successor { replica.send(.handOver, to: successor, in: &turn) }
         case .ballot:
             stepDown(in: &turn)
-            // Members that follow another leader must be free to decline. Two leaders without a link between them
-            // would otherwise depose each other indefinitely.
+            // The election is not forced, so that members that follow another leader can reject it. Two leaders without
+            // a link between them would otherwise depose each other indefinitely.
             prepare(isForced: false, in: &turn)
         case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
             // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
@@ -124,8 +126,8 @@ extension PartitionMachine {
     // MARK: - Recovery
 
     /// Rule 11: from now on, rejects memberships with a lower epoch, regardless of their source. The state that this
-    /// member reported therefore stays valid until the recovery's own membership arrives. Until then, the member
-    /// continues in its current membership.
+    /// member reported to the controller therefore stays valid until the membership that the recovery creates arrives.
+    /// Until then, the member continues in its current membership.
     mutating func raiseFence(to epoch: UInt64) {
         fence = max(fence, epoch)
         if let announced, announced.membership.epoch < fence { self.announced = nil }
@@ -134,8 +136,8 @@ extension PartitionMachine {
         }
     }
 
-    /// Prepares this replica for a recovery's membership. Must be called after a membership is adopted and before it is
-    /// saved.
+    /// Prepares this replica for a membership that a recovery has created; does nothing for other memberships. Must be
+    /// called after a membership is adopted and before it is saved.
     ///
     /// Ballots continue above every ballot ever issued, including those that the members have forgotten, so that no
     /// version is issued twice.
@@ -146,7 +148,8 @@ extension PartitionMachine {
         guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.me) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeenCounter = max(highestSeenCounter, replica.state.promised.counter)
-        // The data directories date from different times, so the changes between those times are unknown.
+        // The members' data directories may date from different times, so their lists of recent changes cannot explain
+        // the differences between them.
         guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
         // An operator has accepted data loss, so the records that remain in a corrupt replica are the best available.

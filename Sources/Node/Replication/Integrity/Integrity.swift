@@ -1,7 +1,10 @@
 import KVProtocols
 
-/// Checks a replica's backend against its digest (rule 13). A replica attests its backend's results before a leader
-/// acts on them, and is quarantined if that fails.
+/// Checks a replica's backend against its digest (rule 13).
+///
+/// To attest a result of the backend is to scan the key range that contains it, and to compare that range with its
+/// checksum in `RangeSums`. A replica attests its backend's results before a leader acts on them, and is quarantined if
+/// an attestation fails.
 struct Integrity: Sendable {
     enum Attestation<Value> {
         case intact(Value)
@@ -20,7 +23,8 @@ struct Integrity: Sendable {
     private var checkedUpTo: Key?
     /// Whether a request or a move waits for the remaining scans.
     private var isAwaited = false
-    /// The search for keys that can still be served. Only a quarantined replica without peers has one.
+    /// The search for keys that can still be served despite the corruption. It exists only on a quarantined replica
+    /// without peers.
     private var salvage: Salvage?
     private let pageKeys: Int
 
@@ -45,7 +49,7 @@ struct Integrity: Sendable {
         return isChecking || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
     }
 
-    /// Accounts for a write; see `RangeSums.record`.
+    /// Updates the checksums for a write; see `RangeSums.record`.
     mutating func record(_ key: Key, delta: UInt64, added: Int) {
         ranges.record(key, delta: delta, added: added)
         salvage?.record(key, delta: delta)
@@ -68,7 +72,8 @@ struct Integrity: Sendable {
 
     // MARK: - Attesting
 
-    /// Checks that `version`, which a lookup returned, is the one that this replica last stored. `nil` means absent.
+    /// Checks that `version`, which a lookup returned, is the version that this replica last stored for the key. `nil`
+    /// means absent.
     /// - Parameter isAlone: whether this is the only replica. Keys in a corrupt range are then served where possible.
     mutating func attest(_ key: Key, is version: Version?, isAlone: Bool, store: some ReplicaStore) -> Attestation<Void>
     {
@@ -84,7 +89,8 @@ struct Integrity: Sendable {
         return .corrupt
     }
 
-    /// Returns the next attested page of a walk through these buckets. The page may be empty and still have a `next`.
+    /// Returns the next attested page of a walk, which lists the keys and versions of these digest buckets in key
+    /// order. The page may be empty and still have a `next`.
     mutating func walk(buckets: UInt64, after: Key?, store: some ReplicaStore) -> Attestation<WalkPage> {
         let verdict = verify(after: after, keys: pageKeys, store: store)
         guard case .intact(let page) = verdict else { return verdict }
@@ -139,7 +145,7 @@ struct Integrity: Sendable {
         salvage?.restart()
     }
 
-    /// Scans one page of the outstanding work.
+    /// Does the next part of the pending work, by scanning one page.
     mutating func step(store: some ReplicaStore) {
         if salvage?.isFinished == false {
             salvage?.step(keys: pageKeys, store: store)

@@ -3,12 +3,14 @@ import KVProtocols
 /// A replica's digest, subdivided into checksums of short key ranges. Scanning one range shows whether the backend
 /// still returns exactly the keys and versions that were stored in that range.
 ///
-/// The sums are in memory only. A replica starts with one range, whose sum is that of its durable digest. Writes update
-/// the sums, and scans split ranges that have grown. A sum is never trusted merely because it was computed from the
-/// backend's results: the pieces of a range stay provisional until they add up to the range's sum.
+/// The sums are in memory only. A replica starts with one range, whose sum is the total of the replica's durable
+/// digest. Writes update the sums, and scans split ranges that have grown. A sum is never trusted merely because it was
+/// computed from the backend's results: the pieces that are split off a range stay provisional until the sums of all
+/// pieces add up to the sum of that range.
 struct RangeSums: Sendable {
     enum Verdict {
-        /// The exact content of one or more consecutive ranges; `next` is the end of the last one.
+        /// The verified keys and versions of one or more consecutive ranges. The page's `next` is the upper bound of
+        /// the last range.
         case intact(WalkPage)
         /// The range is too long to verify in one step. `advance` continues the verification.
         case pending
@@ -108,7 +110,8 @@ struct RangeSums: Sendable {
         return spans[index].last.map { $0 <= reach } ?? false
     }
 
-    /// Compares the page with the ranges that it covers, up to the first that differs.
+    /// Compares the page with the checksums of the ranges that the page covers, and stops at the first range that
+    /// differs.
     private mutating func compare(_ page: WalkPage, from first: Int, seed: UInt64) -> Verdict {
         var (end, used) = (first, 0)
         while end < spans.count, spans[end].state == .trusted, covers(page, end) {

@@ -1,9 +1,9 @@
 import KVProtocols
 
 /// Narrows corruption down to digest buckets, so that a replica without peers can serve the keys of all other buckets.
-/// Range sums can't do that for corruption that predates the process, because they start as a single range.
+/// `RangeSums` cannot locate corruption that predates the start of the process, because they start as a single range.
 struct Salvage: Sendable {
-    /// The buckets whose records differ from the digest, as bits; `nil` until the first scan has finished.
+    /// A bit mask of the buckets whose records differ from the digest; `nil` until the first scan has finished.
     private(set) var suspectBuckets: UInt64?
     private(set) var isFinished = false
     private var sums = [UInt64](repeating: 0, count: PartitionDigest.bucketCount)

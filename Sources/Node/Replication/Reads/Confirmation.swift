@@ -36,7 +36,9 @@ struct Confirmation: Sendable {
     mutating func resendSoon() { sentAt = 0 }
 
     /// Starts the next round, counts the leader's own response, and returns the round's number.
-    /// - Parameter isHeartbeat: whether every member gets the round.
+    /// - Parameters:
+    ///   - leader: the leader's index in the electorate.
+    ///   - isHeartbeat: whether every member gets the round.
     mutating func begin(leader: Int?, now: UInt64, isHeartbeat: Bool = true) -> UInt64 {
         isWanted = false
         sentRound += 1

@@ -27,7 +27,8 @@ extension Leadership {
         }
     }
 
-    /// Sends each unconfirmed round that only one follower has received to the remaining followers.
+    /// Sends the withheld rounds to the remaining followers. A round is withheld if it was sent to only one follower
+    /// and is not confirmed yet.
     mutating func sendWithheldRounds(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         routing.probe(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Rule 14: no operation is evaluated on the basis of the leader's backend alone. A second replica confirms the
-/// versions in the confirmation round. If none does, the leader attests them against its range sums.
+/// Rule 14: no operation is evaluated on the basis of the leader's backend alone. The leader sends a claim, which is a
+/// checksum of its versions of the operation's keys, with the confirmation round, and a second replica confirms the
+/// claim. If no replica does, the leader attests the versions: it checks them against its own `RangeSums`.
 extension Leadership {
     enum Lookup {
         case verified(Record?)
@@ -15,8 +16,9 @@ extension Leadership {
         replica.verifiesReads && !replica.electorate.isReadQuorum(ownBit) && !replica.integrity.isQuarantined
     }
 
-    /// Claims the versions of the operation's keys, each only once. Many keys take several rounds, so that no replica
-    /// spends a long turn on them. Returns whether the operation was queued to wait for the response to a claim.
+    /// Adds the operation's keys to the claim of the next round, each key only once. Many keys take several rounds, so
+    /// that they do not block any replica's event loop for long. Returns whether the operation was queued to wait for
+    /// the response to a claim.
     mutating func awaitsClaim(
         _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {
@@ -38,7 +40,7 @@ extension Leadership {
         return true
     }
 
-    /// Reads the key's newest record for an operation.
+    /// Reads and verifies the key's newest record for an operation.
     mutating func lookUp(
         _ key: Key, for waiting: Waiting, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) -> Lookup {

@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// Read results that have been evaluated, but reveal proposals that are not committed yet.
+/// Read results that have been evaluated, but cannot be returned yet because they reveal uncommitted proposals.
 ///
-/// A read takes its result at its place in the order of proposals and waits only for those before it. It therefore
-/// neither starves behind later writes of a hot key nor delays them.
+/// A read is evaluated at its position in the order of proposals, and waits only for the earlier proposals. It
+/// therefore neither starves behind later writes of a hot key nor delays those writes.
 struct PendingReads: Sendable {
     struct Read: Sendable {
         let id: UInt64
         let outcome: Outcome
-        /// The last proposal that has to be committed first.
+        /// The sequence number of the last proposal that has to be committed before the result is returned.
         let upTo: UInt64
     }
 
@@ -31,7 +31,7 @@ struct PendingReads: Sendable {
     mutating func take(before sequence: UInt64) -> Read? {
         guard let read = reads.first, read.upTo < sequence else { return nil }
         reads.removeFirst()
-        // A slice keeps removed elements alive.
+        // Copy the remaining reads from time to time, because a slice keeps removed elements alive.
         if reads.count <= reads.startIndex { reads = ArraySlice(Array(reads)) }
         bytes -= Self.bytes(of: read.outcome)
         return read

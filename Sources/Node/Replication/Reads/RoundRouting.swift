@@ -1,9 +1,11 @@
 import KVProtocols
 
-/// Sends a busy partition's confirmation rounds to one follower, which saves the other followers a lookup per read.
+/// Sends a busy partition's confirmation rounds to only one follower. A round may carry a `VersionClaim`, which its
+/// recipient checks against its store, so this saves the other followers a lookup per read.
 ///
-/// The other followers get the round later if that follower is slow or does not confirm the claim. To the protocol, a
-/// withheld round is just a lost or delayed message, so no rule depends on this routing. Times are in milliseconds.
+/// The round is withheld from the other followers, which get it later only if the selected follower is slow or does not
+/// confirm the claim. To the protocol, a withheld round is just a lost or delayed message, so no rule depends on this
+/// routing. Times are in milliseconds.
 struct RoundRouting: Sendable {
     /// A round that has been sent only to `recipient`.
     struct Withheld: Sendable {
@@ -13,11 +15,11 @@ struct RoundRouting: Sendable {
         let sentAt: UInt64
     }
 
-    /// Followers that respond this soon after the fastest one also count as prompt.
+    /// A follower counts as fast if it responds at most this long after the fastest follower.
     private static let tolerance: UInt64 = 2
     private static let timeout: UInt64 = 20
 
-    /// The first round whose responses are used to determine which followers are prompt.
+    /// The first round whose responses are used to determine which followers are fast.
     private var probeRound: UInt64 = 0
     private var firstResponseAt: UInt64 = 0
     private var prompt: Electorate.Set = 0
@@ -25,14 +27,14 @@ struct RoundRouting: Sendable {
 
     var firstWithheldRound: UInt64? { withheld.first?.round }
 
-    /// Forgets which followers are prompt, so that `round` and later rounds go to all followers until one of them
+    /// Forgets which followers are fast, so that `round` and later rounds go to all followers until one of them
     /// verifies a claim.
     mutating func probe(from round: UInt64) { (probeRound, prompt) = (round, 0) }
 
     /// The only follower that gets the next round; `nil` if all followers get it.
     ///
-    /// This is the prompt follower that comes after the leader in ID order, so that the load is even and a node's
-    /// partitions share one network write.
+    /// The recipient is the first fast follower after the leader in the cyclic order of node IDs. This spreads the load
+    /// evenly, and lets a node's partitions share one network write.
     func recipient(leader: Int, electorate: Electorate) -> Electorate.Set? {
         var best: (distance: UInt32, bit: Electorate.Set)?
         for (index, node) in electorate.nodes.enumerated() where prompt & Electorate.bit(at: index) != 0 {
@@ -47,7 +49,8 @@ struct RoundRouting: Sendable {
 
     mutating func withhold(_ entry: Withheld) { withheld.append(entry) }
 
-    /// Records a response. Returns `false` if it leaves a withheld claim unconfirmed.
+    /// Records a follower's response to a round. Returns `false` if the round was withheld from the other followers and
+    /// this response does not confirm the round's claim.
     mutating func record(_ round: UInt64, isVerified: Bool, by member: Int, now: UInt64) -> Bool {
         if isVerified, round >= probeRound {
             if prompt == 0 { firstResponseAt = now }

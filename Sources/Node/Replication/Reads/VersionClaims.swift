@@ -6,8 +6,9 @@ public struct VersionClaim: Hashable, Sendable {
     public static let maximumKeys = 32_768
 
     public var keys: [Key]
-    /// A checksum of the digest buckets of the keys. Replicas with the same checksum were given the same records. This
-    /// keeps a lagging replica from confirming a version that is stale on both it and the leader.
+    /// A checksum of the digest buckets of the keys. Replicas with the same checksum were given the same records.
+    /// Comparing it keeps a lagging replica from confirming a version that is stale both on that replica and on the
+    /// leader.
     public var buckets: UInt64
     /// A checksum of the versions that the store returns for the keys.
     public var versions: UInt64
@@ -30,11 +31,13 @@ public struct VersionClaim: Hashable, Sendable {
     }
 }
 
-/// The versions that waiting operations depend on. Each is kept from the leader's claim until no operation needs it.
+/// The versions that waiting operations depend on, and the progress of their verification. A key's version is kept from
+/// the leader's claim until no operation needs the key.
 struct VersionClaims: Sendable {
     private struct Entry: Sendable {
         var version: Version?
-        /// The confirmation round that carries the claim; 0 once this node has written the key itself.
+        /// The confirmation round that carries the claim; 0 once this node has written the key itself, because the
+        /// version then needs no confirmation.
         var round: UInt64
         /// The last round in which an operation needed the key.
         var wantedIn: UInt64
@@ -58,7 +61,8 @@ struct VersionClaims: Sendable {
     /// The oldest round whose claim still awaits a response.
     var firstOpenRound: UInt64? { open.first?.round }
 
-    /// Adds the key to the claim of `round`, the next to be sent. Returns whether its version is verified already.
+    /// Adds the key to the claim of `round`, which is the next round to be sent. Returns whether the key's version is
+    /// verified already.
     /// - Parameter written: the version of a write in flight, which the leader knows without its backend.
     mutating func want(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
         if let index = entries.index(forKey: key) {
@@ -91,7 +95,8 @@ struct VersionClaims: Sendable {
         if let index = open.firstIndex(where: { $0.round == round }) { open[index].isConfirmed = true }
     }
 
-    /// Closes rounds in order. Unconfirmed claims up to `abandoned` are dropped, so their keys are attested locally.
+    /// Stops waiting for the claims that are confirmed or whose round is at most `abandoned`, in the order of their
+    /// rounds. The unconfirmed claims among them are dropped, so their keys are attested locally.
     mutating func close(abandoningUpTo abandoned: UInt64) {
         var closed = 0
         for claim in open {

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// The part of rule 7 that compares recent changes. Each participant reports its exact state at the time of its
-/// promise. Since then, only this leader has changed anything, and its own changes are known or in flight.
+/// The part of rule 7 that compares recent changes. Each member that participates in the sync reports its exact state
+/// at the time of its promise. Since then, only this leader has changed anything, and the leader's changes are either
+/// known to be chosen or in flight. Buckets whose differences remain unexplained are walked: compared key by key.
 extension Leadership {
     mutating func compareRecent(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let sync, case let others = sync.participants & ~ownBit, others != 0,
@@ -64,8 +65,8 @@ extension Leadership {
         requestRecentVersions(of: &replica, in: &turn)
     }
 
-    /// Subtracts the listed keys from the digests, once every participant's version of each key is known. Buckets whose
-    /// remainders still differ are walked.
+    /// Subtracts the recently changed keys from the digests, once every participant's version of each key is known.
+    /// Buckets in which the digests still differ afterwards are walked.
     private mutating func subtract(
         _ comparison: RecentComparison, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -77,7 +78,8 @@ extension Leadership {
         compareListed(of: &replica, in: &turn)
     }
 
-    /// Settles the listed keys, as many at a time as the window allows; then walks the remaining buckets.
+    /// Resolves the recently changed keys, at most `MachineSettings.syncWindow` at a time, and then walks the remaining
+    /// buckets.
     mutating func compareListed(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let walking = sync?.walking, sync?.isWalking == false, sync?.comparison == nil else { return }
         self.sync?.isComparing = true

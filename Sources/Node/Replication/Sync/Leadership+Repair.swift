@@ -17,8 +17,9 @@ extension Leadership {
         compareDigests(of: &replica, in: &turn)
     }
 
-    /// Resends the copies that the member has not acknowledged. Keys that have since been written are examined again
-    /// instead, so that an acknowledgement of the original message covers everything that remains in the page.
+    /// Resends the copies that the member has not acknowledged. A key that has been written in the meantime is removed
+    /// from its page and examined again, so that an acknowledgement of the original message covers everything that
+    /// remains in the page.
     private mutating func resendPages(
         _ repair: Repair, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -56,12 +57,12 @@ extension Leadership {
         peers[member].isNew = false
         turn.output.statusChanged = true
         if isNew {
-            // Recent changes would not help with an empty member, and are slow to search. The walk iterates over this
-            // node's own keys.
+            // Recent changes would not help with an empty member, and are slow to search. Instead, the repair walks
+            // through all of this node's keys.
             repair = Repair(member: member, emptyIn: buckets, round: replica.newWalkRound(), sentAt: turn.now)
         } else {
-            // The mark preserves this node's versions as of the request, even if this node writes before the response
-            // arrives.
+            // Mark this moment in the recent changes, so that this node's versions as of the request remain available
+            // even if it writes before the response arrives.
             replica.markPromise(store: turn.store)
             let requestedKeys = replica.recent.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
@@ -122,8 +123,8 @@ extension Leadership {
         continueRepair(of: &replica, in: &turn)
     }
 
-    /// Records the keys in which this node's next page differs from the member's. They are repaired as the window
-    /// allows. Records written during the repair reach the member as ordinary proposals.
+    /// Records the keys in which this node's next page differs from the member's. They are repaired as fast as
+    /// `Repair.Window` allows. Records written during the repair reach the member as ordinary proposals.
     private mutating func comparePage(
         _ theirs: WalkPage, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -168,7 +169,7 @@ extension Leadership {
         }
     }
 
-    /// Repairs the keys that are known to differ, as far as the window allows.
+    /// Repairs the keys that are known to differ, until the window of unacknowledged copies is more than half full.
     private mutating func repairListed(
         _ window: Repair.Window, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -208,7 +209,8 @@ extension Leadership {
         /// The member's record was never chosen and is not on the leader. The leader has proposed a value of this many
         /// bytes to overwrite it.
         case proposed(bytes: Int)
-        /// A slow read has to finish first, or the turn has no time left.
+        /// The key must be examined later, because a slow read has to finish first, or because this turn of the event
+        /// loop has no time left.
         case fetching
         case nothing
     }
@@ -223,8 +225,8 @@ extension Leadership {
             return .nothing
         }
         guard turn.store.prefetch(key, value: true) else { return .fetching }
-        // This copy is safe without attestation, because it replaces only older records and cannot resurrect a purged
-        // key.
+        // This record may be copied without checking it against the digest, because it replaces only older records and
+        // cannot resurrect a purged key.
         if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
             return .copy(own)
         }
@@ -245,9 +247,9 @@ extension Leadership {
             return .nothing
         }
         if let own, own.version > their ?? .zero { return .copy(own) }
-        // Continue if the member has a record and the leader has none, or an older one. Then the member's record was
-        // not chosen, or a `purge` message to the member was lost, or the member's record is corrupt and the leader has
-        // none.
+        // The key must be overwritten if the member has a record and the leader has none, or an older one. There are
+        // three causes: the member's record was not chosen, a `purge` message to the member was lost, or the member's
+        // record is corrupt and the leader has none.
         guard own == nil ? their != nil : their ?? .zero > own?.version ?? .zero else { return .nothing }
         let value = own == nil ? turn.store.valueOfAbsentKey : own?.value
         propose(key, value: value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)

@@ -2,8 +2,8 @@ import KVProtocols
 
 /// Rule 7: the sync, in which a new leader learns the chosen record of every key. `Sync` holds the progress.
 extension Leadership {
-    /// Starts the sync once enough members have promised to prove a record chosen, and no reachable member is missing.
-    /// If enough of their digests match, no sync is needed.
+    /// Starts the sync once enough members have promised to prove a record chosen. Waits briefly for the promises of
+    /// the other reachable members. If enough of the members' digests match, no sync is needed.
     mutating func startSyncIfPossible(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard !isComplete, sync == nil else { return }
         var promised: Electorate.Set = 0
@@ -18,7 +18,8 @@ extension Leadership {
         // It is worth waiting briefly for a member's promise, because the member then needs no repair afterwards.
         guard participants == reachable || turn.now >= since + replica.settings.heartbeatInterval else { return }
         for index in peers.indices where participants & Electorate.bit(at: index) != 0 {
-            // From now on, the participants can lack only records that the walk itself leaves unrepaired.
+            // The sync updates the participants in these buckets. Any record that a participant still lacks afterwards
+            // is marked again during the sync.
             peers[index].lackingBuckets &= ~buckets
             if peers[index].lackingBuckets == 0 { peers[index].isNew = false }
         }
@@ -26,8 +27,9 @@ extension Leadership {
         compareRecent(of: &replica, in: &turn)
     }
 
-    /// The buckets in which the members that match this node do not form both a read and a write quorum of every set.
-    /// In all other buckets, this node has exactly the chosen records, and members that differ are repaired afterwards.
+    /// A bit mask of the buckets that need a sync, because the members whose digests match this node's do not form both
+    /// a read and a write quorum of every set. In all other buckets, this node has exactly the chosen records, and
+    /// members that differ are repaired afterwards.
     private func disputed(_ participants: Electorate.Set, _ electorate: Electorate) -> UInt64 {
         let lacking = peers.reduce(0) { $0 | $1.lackingBuckets }
         var disputed: UInt64 = 0
@@ -50,8 +52,8 @@ extension Leadership {
         if let sync, sync.participants & Electorate.bit(at: index) != 0 { restart(sync, of: &replica, in: &turn) }
     }
 
-    /// Handles a member that cannot attest the requested page of a walk. The walk continues without it if the remaining
-    /// members are enough.
+    /// Handles a member that abstains from a walk, because its records in the requested page are corrupt. The walk
+    /// continues without that member if the remaining members are enough.
     mutating func abstained(_ index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         abandonRepair(of: index)
         peers[index].repairableAt = turn.now + 4 * replica.settings.electionTimeout
@@ -92,7 +94,7 @@ extension Leadership {
 
     // MARK: - Walking
 
-    /// Compares every key of these buckets on all participants.
+    /// Starts a walk, which compares every key of these buckets on all participants, one page at a time.
     mutating func beginWalk(
         _ buckets: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -131,8 +133,8 @@ extension Leadership {
         comparePages(of: &replica, in: &turn)
     }
 
-    /// Once every page has arrived, compares the versions in the key range that all pages cover, settles the
-    /// differences and requests the next pages.
+    /// Once every page has arrived, compares the versions in the key range that all pages cover, resolves the keys that
+    /// differ and requests the next pages.
     private mutating func comparePages(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
         guard let unsettled = sync?.unsettled.count, unsettled < window,
@@ -142,7 +144,7 @@ extension Leadership {
         for listed in pages.listed {
             compare(listed, of: &replica, in: &turn)
             if let unsettled = sync?.unsettled.count, unsettled >= window {
-                // Enough values are being fetched. The rest of the pages is requested again later.
+                // Too many keys are being resolved. The keys after this one are requested again later.
                 horizon = listed.key
                 break
             }
@@ -156,8 +158,9 @@ extension Leadership {
         completeIfSettled(of: &replica, in: &turn)
     }
 
-    /// Settles one key by applying rule 3 to the participants' versions alone. The value comes from this node's store
-    /// if the store has the newest version, and otherwise from a query.
+    /// Resolves one key: determines its chosen record by applying rule 3 to the versions that the participants
+    /// reported. The value comes from this node's store if the store has the newest version, and otherwise from a
+    /// query.
     mutating func compare(
         _ listed: Sync.Listed, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -225,7 +228,7 @@ extension Leadership {
             if sync.isWalking { requestPages(of: &replica, in: &turn) }
         }
         guard isDue || sync.isWalked else { return }
-        // If settling a key was abandoned, after a rejected write or a lost query, the key is queried again.
+        // If resolving a key was abandoned, after a rejected write or a lost query, the key is queried again.
         for key in sync.unsettled.sorted().prefix(replica.settings.syncWindow)
         where !proposals.isInFlight(key) && copies[key] == nil && !isLocked(key) {
             query(key, of: &replica, in: &turn)

@@ -3,8 +3,8 @@ import KVProtocols
 /// The most recent changes to one partition's records on this node: a bounded, chronological list in memory.
 ///
 /// After a leader fails, the members differ by the writes that it had in flight. Nearly every key in which they differ
-/// is therefore among some member's recent changes. A mark preserves a point in time: the versions at the mark can
-/// still be reported after later changes, until too many changes have followed it.
+/// is therefore among some member's recent changes. A `Mark` preserves a point in time: the versions at the mark can
+/// still be reported after later changes, until too many changes have followed the mark.
 struct RecentChanges: Sendable {
     struct Mark: Hashable, Sendable {
         let ballot: Ballot
@@ -23,7 +23,8 @@ struct RecentChanges: Sendable {
     private static let keyBytes = 64
 
     /// The minimum number of latest changes for which a key's newest version is remembered, regardless of the capacity.
-    /// This keeps a delayed message from replacing a newer record that is corrupt.
+    /// With these versions, a member can keep a delayed message from replacing a newer record even if that record is
+    /// corrupt.
     static let lastCount = 64
 
     let capacity: Int
@@ -41,7 +42,7 @@ struct RecentChanges: Sendable {
     var completeAfter: Version?
     private(set) var records: RecentRecords
     var unseen = UnseenChanges()
-    /// The key and version that this leader is about to restamp.
+    /// The key and version that this leader is about to restamp, which means to rewrite under its own ballot.
     var settling: (key: Key, version: Version)?
 
     /// The average bytes per record, chosen so that `records` holds as many short values as the list holds changes.
@@ -79,7 +80,7 @@ struct RecentChanges: Sendable {
         records.append(key, record, origin)
     }
 
-    /// Accounts for changes that are dropped from the list.
+    /// Updates `dropped` and `completeAfter` for changes that are removed from the list.
     private mutating func forget(_ changes: ArraySlice<Change>) {
         for change in changes.suffix(Self.lastCount) {
             dropped.append(RecentVersions.Entry(key: change.key, version: change.after))
@@ -129,7 +130,7 @@ struct RecentChanges: Sendable {
         return entries
     }
 
-    /// The versions held at the mark, for the keys that changed since. O(capacity).
+    /// The versions that this node had at the mark, for the keys that have changed since. O(capacity).
     func heldAtMark() -> [Key: Version?] {
         var held: [Key: Version?] = [:]
         for change in newer where !held.keys.contains(change.key) {
@@ -140,6 +141,6 @@ struct RecentChanges: Sendable {
 }
 
 extension PartitionDigest {
-    /// The key's bucket as a bit of one word.
+    /// A bit mask in which only the bit of the key's bucket is set.
     static func bit(of key: Key) -> UInt64 { 1 << UInt64(bucket(of: key)) }
 }

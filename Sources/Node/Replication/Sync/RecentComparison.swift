@@ -1,6 +1,8 @@
 import KVProtocols
 
-/// The first step of a sync: comparing recent changes, so that only buckets that differ in other keys are walked.
+/// The first step of a sync: the participants list their recently changed keys, and the leader compares their versions
+/// of those keys. Only the buckets that still differ without the listed keys then have to be compared key by key
+/// (walked).
 struct RecentComparison: Sendable {
     /// The digest and versions that a participant has reported so far.
     struct ReportedVersions: Sendable {
@@ -87,8 +89,8 @@ struct RecentComparison: Sendable {
         let members = held.keys.sorted()
         let remainders = members.compactMap { held[$0]?.remainder(without: keys, seed: seed) }
         let differing = remainders.dropFirst().reduce(0) { $0 | remainders[0].differing(from: $1) }
-        // In a bucket whose remainders are equal, the digests prove the listed versions. In other buckets, those
-        // versions are unverified backend results, so the walk decides.
+        // In a bucket whose digests are equal after the subtraction, the digests prove that the listed versions are
+        // correct. In other buckets, those versions are unverified backend results, so the walk decides.
         let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in
             Sync.Listed(
                 key: key,

@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// The most recent records that this node stored in one partition, each as it arrived. The store has only the newest
-/// record of a key, so a new leader needs this list to report earlier records to watchers. The list is in memory, and
-/// has a size limit in bytes.
+/// The most recent records that this node stored in one partition, including records that have since been overwritten.
+/// The store has only the newest record of a key, so a new leader needs this list to report earlier records to
+/// watchers. The list is in memory, and has a size limit in bytes.
 struct RecentRecords: Sendable {
     struct Entry: Sendable {
         let record: Record
@@ -12,8 +12,8 @@ struct RecentRecords: Sendable {
     enum Origin: Sendable {
         /// A client's write, or a record that a leader sent.
         case written
-        /// This node, as the leader, wrote the record to restamp the associated version, which it did not know to be
-        /// chosen. The version is `.zero` if there was no record.
+        /// This node, as the leader, wrote the record to restamp an earlier record that it did not know to be chosen.
+        /// The associated value is the earlier record's version, or `.zero` if there was no record.
         case settled(Version)
         case unknown
     }
@@ -70,8 +70,8 @@ struct UnseenChanges: Sendable {
 
     /// Versions that other members had when this node was elected, and that were higher than its own.
     private(set) var versions: [Version] = []
-    /// The keys that this leader wrote before it knew the other members' versions, each with the leader's own version
-    /// before the write.
+    /// The keys that this leader wrote before it knew the other members' versions of them, each with the version that
+    /// the leader had before the write.
     private(set) var unread: [Key: Version] = [:]
     /// The ballot under which this leader wrote the keys in `unread`.
     private var ballot = Ballot.zero
@@ -95,9 +95,10 @@ struct UnseenChanges: Sendable {
         return true
     }
 
-    /// Clears `unread`. A leader that knows every key has compared those keys with the other members' versions.
-    /// - Returns: the ballot under which the keys were written, if there were any and the leader never learned every
-    ///   key.
+    /// Clears `unread` when the sync or the leadership ends. A leader that has completed its sync has compared those
+    /// keys with the other members' versions.
+    /// - Parameter isComplete: whether the leader has completed its sync.
+    /// - Returns: the ballot under which the keys were written, if there were any and the sync was not completed.
     mutating func endLeading(isComplete: Bool) -> Ballot? {
         guard !unread.isEmpty else { return nil }
         unread = [:]

@@ -35,9 +35,10 @@ public struct RecentVersions: Hashable, Sendable {
 }
 
 extension ReplicaState {
-    /// This node's versions of `keys` and of the most recently changed keys in these buckets, either now or at the mark
-    /// of this ballot. Returns `nil` if those versions are no longer known. Cost: O(recent changes), plus a lookup for
-    /// each key that is not among the recent changes.
+    /// This node's versions of `keys` and of the most recently changed keys in these buckets. They are the current
+    /// versions if `ballot` is `nil`, and otherwise the versions at the `RecentChanges.Mark` of that ballot. Returns
+    /// `nil` if those versions are no longer known. Cost: O(recent changes), plus a lookup for each key that is not
+    /// among the recent changes.
     func recentVersions(
         buckets: UInt64, keys: [Key], asOf ballot: Ballot?, store: some ReplicaStore
     ) -> RecentVersions? {

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// The repair of one member, in the buckets in which it may lack records. The recent changes are compared first, and
-/// then both nodes walk the buckets that differ in other keys.
+/// The progress of the repair of one member, in the digest buckets in which the member may lack records. The recent
+/// changes are compared first. Buckets that also differ in other keys are then walked: the leader and the member
+/// compare them key by key, one page at a time.
 struct Repair: Sendable {
     let member: Int
     let buckets: UInt64
@@ -9,14 +10,14 @@ struct Repair: Sendable {
     var requestedKeys: [Key]?
     /// The member's versions of the differing keys that have not been repaired yet, in descending key order.
     var listed: [RecentVersions.Entry] = []
-    /// The buckets in which the member differs in keys other than the recently changed ones.
+    /// A bit mask of the buckets in which the member differs in keys other than the recently changed ones.
     var walking: UInt64 = 0
     var round: UInt64
     /// The last round whose page was requested.
     var requestedRound: UInt64 = 0
     var after: Key?
-    /// Whether the member has no records beyond `after`, except those that this leader has sent since. Its pages then
-    /// no longer need to be requested.
+    /// Whether the member has no records beyond `after`, except those that this leader has sent since. The member's
+    /// pages then no longer need to be requested.
     var isExhausted = false
     var isWalked = false
     /// Copies that the member has not acknowledged, in the order in which they were first sent.
@@ -94,8 +95,8 @@ struct Repair: Sendable {
         walking = buckets & remainder.differing(from: theirRemainder)
         var differing = theirs.entries.filter { store.version(of: $0.key).known != $0.version }
         if theirRemainder == PartitionDigest(), theirRemainder != remainder {
-            // The member is new and has no other records. The walk iterates over this node's own keys, including those
-            // in the request.
+            // The member is new and has no other records. The walk then needs only this node's keys, and also covers
+            // the keys in the request.
             isExhausted = true
             walking = buckets
             differing.removeAll { $0.version == nil }

@@ -1,18 +1,20 @@
 import KVProtocols
 
-/// The process by which a leader learns every key (rule 7) if the digests in the promises differ. The recent changes
-/// are compared first, and then the members walk the buckets that differ in other keys.
+/// The progress of a sync, in which a new leader learns the chosen record of every key (rule 7) if the digests in the
+/// promises differ. The recent changes are compared first. Buckets that also differ in other keys are then walked:
+/// compared key by key, one page at a time.
 struct Sync: Sendable {
     /// The members that take part, this node included, as bits.
     let participants: Electorate.Set
-    /// The buckets in which the participants differ.
+    /// A bit mask of the digest buckets in which the participants differ.
     let buckets: UInt64
     /// The comparison of recent changes, which comes first.
     var comparison: RecentComparison?
-    /// The participants' versions of the listed keys that have not been compared yet, in descending key order.
+    /// The participants' versions of the recently changed keys that have not been compared yet, in descending key
+    /// order.
     var listed: [Listed] = []
     var isComparing = false
-    /// The buckets in which the participants differ in keys other than the listed ones.
+    /// A bit mask of the buckets in which the participants differ in keys other than the recently changed ones.
     var walking: UInt64
     var isWalking = false
     /// The number of the current request, which identifies responses to earlier requests as stale.
@@ -21,12 +23,12 @@ struct Sync: Sendable {
     var pages: [Int: WalkPage] = [:]
     /// The participants whose records are corrupt on the current page.
     var abstaining: Electorate.Set = 0
-    /// The last round for which this node has queued its own page, which waits for the disk. That page cannot be lost,
-    /// so it is sent only once.
+    /// The last round for which this node has sent its own page to itself. That message waits for the disk but cannot
+    /// be lost, so it is sent only once.
     var ownRound: UInt64 = 0
     var sentAt: UInt64
     var isWalked = false
-    /// Keys that are being settled; the walk waits when there are too many.
+    /// The keys whose chosen record is still being determined. The walk waits when there are too many.
     var unsettled: Set<Key> = []
 
     init(_ participants: Electorate.Set, buckets: UInt64, round: UInt64, now: UInt64) {
@@ -62,7 +64,7 @@ struct Sync: Sendable {
         let responded = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard responded | abstaining == participants, responded & leader != 0 else { return nil }
         for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
-            // The leader's page also represents the members that were given the same records.
+            // The leader's page also counts for the members whose digests matched the leader's in this bucket.
             let matchingMembers = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
             let covered = matchingMembers.reduce(responded) { $0 | Electorate.bit(at: $1) }
             guard electorate.intersectsEveryWriteQuorum(covered) else { return nil }

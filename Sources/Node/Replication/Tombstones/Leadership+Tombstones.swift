@@ -38,13 +38,13 @@ extension Leadership {
         search.advance(past: page, now: turn.now)
     }
 
-    /// Queries the members for the candidates that are due, and purges those that every member has. Each purge costs
-    /// the members a disk sync, so small batches wait for more candidates.
+    /// Queries the members for the candidates whose check is due, and purges the tombstones that every member has. Each
+    /// purge costs the members a disk sync, so small batches wait for more candidates.
     mutating func purgeDueTombstones(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
         let batch = turn.now >= tombstonesQueriedAt + interval ? 1 : Self.tombstoneBatch / 2
-        // The state must be durable first, because the next purge epoch would fence the `purge` messages that are still
-        // waiting for the disk.
+        // The state must be durable first. Otherwise the `purge` messages of the previous batch are still waiting for
+        // the disk, and the next purge epoch would make the members reject them.
         guard tombstones.hasDue(batch, now: turn.now), mayPurgeTombstones(of: replica), turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else {
@@ -74,7 +74,7 @@ extension Leadership {
     }
 
     /// Purges these tombstones on all members. The purge epoch is durably incremented before `purge` is sent to any
-    /// member, which fences delayed duplicates of the purged records.
+    /// member, so that the members reject delayed duplicates of the purged records.
     private mutating func purge(
         _ ready: [(Key, Version)], of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {

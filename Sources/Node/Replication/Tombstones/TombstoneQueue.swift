@@ -9,8 +9,9 @@ struct TombstoneQueue: Sendable {
         var holders: Electorate.Set = 0
     }
 
-    /// The maximum number of candidates. At 40,000 deletes per second, it covers the two waiting periods of each
-    /// candidate. A `TombstoneSearch` finds the tombstones that do not fit.
+    /// The maximum number of candidates. Each candidate waits twice, before the members are queried and before it is
+    /// purged, and this limit is enough for 40,000 deletes per second. A `TombstoneSearch` finds the tombstones that do
+    /// not fit.
     private static let limit = 65_536
 
     private var candidates: [Key: Candidate] = [:]

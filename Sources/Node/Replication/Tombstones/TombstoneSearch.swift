@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// The progress of a leader's scan for tombstones that are not in its `TombstoneQueue`. The first pass finds those of
-/// earlier leaders. Another pass follows whenever a tombstone could not be queued.
+/// The progress of a leader's scan for tombstones that are not in its `TombstoneQueue`. The first pass finds the
+/// tombstones of earlier leaders. Another pass follows whenever a tombstone could not be queued.
 struct TombstoneSearch: Sendable {
     /// The next page starts after this key.
     private(set) var after: Key?

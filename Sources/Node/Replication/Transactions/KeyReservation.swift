@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Holds back single-key writes for one waiting transaction. A transaction starts only when none of its keys has a
-/// single-key write in flight. With several hot keys, that would never happen by chance.
+/// Reserves the keys of one waiting transaction, so that new single-key writes to those keys wait. A transaction starts
+/// only when none of its keys has a single-key write in flight. Without the reservation, a transaction with several hot
+/// keys would starve.
 struct KeyReservation: Sendable {
     private(set) var owner: UInt64?
     private var keys: Set<Key> = []

@@ -14,9 +14,9 @@ extension Leadership {
     ) {
         if !register.isDefinite { transactions.outdated |= Electorate.bit(at: index) }
         guard case .unread(var shown) = transactions.inherited else {
-            // The transactions in a late member's record may never have been chosen. Unless that record is replaced,
-            // they would take effect after any later election in which this member takes part, even long after their
-            // clients have given up.
+            // This promise arrived after the leader had enough reports. The transactions in the member's record may
+            // never have been chosen. Unless that record is replaced, they would take effect after any later election
+            // in which this member takes part, even long after their clients have given up.
             if register.value?.entries.isEmpty == false { transactions.outdated |= Electorate.bit(at: index) }
             return
         }
@@ -78,7 +78,8 @@ extension Leadership {
     /// Rolls forward the listed transactions that may have been chosen, as a single transaction.
     ///
     /// A transaction cannot have been chosen if one of its keys was written by a later leader or lacks the expected
-    /// version, because the leader that wrote that key had seen every chosen transaction record.
+    /// version. The leader that wrote that key had seen every chosen transaction record, and would have applied the
+    /// transaction first.
     private mutating func rollForward(
         _ register: Register, _ found: [Key: Record], of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>

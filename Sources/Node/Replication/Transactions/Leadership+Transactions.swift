@@ -7,9 +7,9 @@ extension Leadership {
 
     /// Advances a transaction as far as possible.
     ///
-    /// The transaction waits for in-flight writes and unknown keys, one at a time, and holds no locks while it waits.
-    /// It need not wait for other transactions. It may depend on their writes, because the transaction record lists it
-    /// after them.
+    /// The transaction waits for in-flight writes, and for keys whose chosen record the leader does not know, one at a
+    /// time. It holds no locks while it waits. It need not wait for other transactions: it may depend on their writes,
+    /// because the transaction record lists it after them.
     mutating func proceed(
         _ waiting: Waiting, _ transaction: Transaction, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -46,8 +46,8 @@ extension Leadership {
         var records: [Key: Record] = [:]
         var loader = TransactionLoader(transaction, wall: waiting.wall)
         var unchosen: Key?
-        // A key that is only overwritten is not read. Its expectation stays `.zero`, because an unverified version
-        // there could make the next leader discard the transaction after it was acknowledged.
+        // A key that is only overwritten is not read, and its expected version stays `.zero`. An unverified expected
+        // version could make the next leader discard the transaction after it was acknowledged.
         for key in transaction.inputKeys where !loader.isOverLimit {
             let held = transactions.held[key]
             if held != nil || proposals.isUncommitted(key) { unchosen = key }
@@ -73,7 +73,8 @@ extension Leadership {
         guard closing == nil, replica.quorumRejection(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
-        // The deletes share a sync. They count as waiting operations, so they must leave capacity for other clients.
+        // Several keys are deleted together, so that they share a disk sync. The deletes count as waiting operations,
+        // so they must leave capacity for other clients.
         let capacity = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
         let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(capacity)
         waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
@@ -128,8 +129,9 @@ extension Leadership {
 
     // MARK: - Committing
 
-    /// Starts a transaction: locks its keys, holds back its writes and lists it in the next transaction record.
-    /// - Parameter entry: its writes must have the next sequence numbers, in order.
+    /// Starts a transaction: locks its keys, withholds its writes from the members and lists it in the next transaction
+    /// record.
+    /// - Parameter entry: the transaction. Its writes must have the next sequence numbers, in order.
     mutating func begin(
         _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -172,8 +174,8 @@ extension Leadership {
         turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: replica.me, replica.header)
     }
 
-    /// Called when the newest transaction record is on a write quorum, which makes every transaction that it lists
-    /// chosen.
+    /// Releases the writes and locks of the transactions that the newest transaction record lists, and responds to
+    /// their clients. Called when that record is on a write quorum, which makes these transactions chosen.
     mutating func registerChosen(
         acks: Electorate.Set, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -222,8 +224,8 @@ extension Leadership {
     private func sendApply(
         for writes: [Range<UInt64>], of replica: ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        // The sync is not delayed if watchers wait for the writes. Nor is it delayed if the writes are large, because
-        // each transaction record repeats them until they are chosen, which would cost more than a sync.
+        // The disk sync is not delayed if watchers wait for the writes. Nor is it delayed if the writes are large,
+        // because each transaction record repeats them until they are chosen, which would cost more than a sync.
         let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.delayedSyncLimitBytes
         for sequences in writes {
             replica.sendToOthers(.apply(sequences, mayWait: mayWait), in: &turn)
@@ -241,14 +243,14 @@ extension Leadership {
         }
     }
 
-    /// Called when a transaction's write is chosen. After its last write, the transaction is finished, and the next
-    /// transaction record omits it.
+    /// Handles a transaction's write that has been chosen. After its last write, the transaction is finished, and the
+    /// next transaction record omits it.
     mutating func written(
         _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         guard transactions.finishWrite(sequence) else { return }
         transactions.idleSince = turn.now
-        // Other transactions wait for space in the transaction record. Only as many are woken as fit.
+        // Other transactions may be waiting for space in the transaction record. Wake only as many as fit.
         guard !transactions.isFull, var queue = waiters.takeParked(on: .register) else { return }
         var woken = 0
         while woken < queue.count, !transactions.isFull {
@@ -280,14 +282,14 @@ extension Leadership {
         transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLarge == true
     }
 
-    /// Whether the only unchosen proposal is an empty transaction record. No client waits for that record, so a slow
-    /// disk that delays it does not cancel a leadership transfer.
+    /// Whether the only unchosen proposal is an empty transaction record. No client waits for that record, so a
+    /// leadership transfer is not cancelled if a slow disk delays the record.
     var awaitsOnlyEmptyRegister: Bool {
         proposals.unchosen == 1 && transactions.isInFlight && transactions.open.isEmpty
     }
 
-    /// Responds to the clients of unchosen transactions. A transaction that no transaction record lists is rejected,
-    /// because no other node has seen it.
+    /// Responds to the clients of unchosen transactions when the leadership ends. A transaction that no transaction
+    /// record lists is rejected, because no other node has seen it. The outcome of the others is unknown.
     func endTransactions(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for open in transactions.open where !open.isChosen {
             guard let operation = open.operation else { continue }

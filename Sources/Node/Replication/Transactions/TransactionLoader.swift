@@ -26,8 +26,9 @@ struct TransactionLoader {
         return readBytes > Transaction.maximumReadBytes && readValues > 1
     }
 
-    /// Counts a record and returns the record to decide with. A long value that the transaction does not need is
-    /// replaced by a short one that leads to the same decision, so the result must not be stored or sent to a replica.
+    /// Counts a record towards the read limit, and returns the record to evaluate the transaction with. A long value
+    /// that the transaction does not need is replaced by a short value that leads to the same decision, so the result
+    /// must not be stored or sent to a replica.
     mutating func load(_ record: Record, of key: Key) -> Record {
         guard let value = record.value else { return record }
         if readKeys.contains(key), record.isLive(at: wall) {
@@ -41,8 +42,9 @@ struct TransactionLoader {
             if case .value(let expected) = test.expectation { compared.append(expected) }
         }
         guard !compared.contains(value) else { return record }
-        // A long value can still be a number, with leading zeros. The padding that makes the replacement differ from
-        // the compared values neither changes a number nor turns other text into a number.
+        // The replacement must be the same number if the long value is a number, which is possible with leading zeros.
+        // Zeros are inserted until it differs from all compared values. They neither change a number nor turn other
+        // text into a number.
         var short = Array((Int64(counter: value).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
         while compared.contains(short) { short.insert(UInt8(ascii: "0"), at: 1) }
         var record = record

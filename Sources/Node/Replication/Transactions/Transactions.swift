@@ -9,9 +9,9 @@ struct Transactions: Sendable {
         var operation: UInt64?
         /// The response for the client.
         let outcome: Outcome
-        /// The sequence numbers of its writes among the leader's proposals.
+        /// The sequence numbers of the transaction's writes among the leader's proposals.
         let writes: Range<UInt64>
-        /// Whether a transaction record that lists it has been sent.
+        /// Whether a transaction record that lists this transaction has been sent.
         var isListed = false
         var isChosen = false
         var chosenWrites = 0
@@ -24,7 +24,7 @@ struct Transactions: Sendable {
         case unread([Int: Register?])
         /// The listed transactions may have been chosen. The leader is querying the records of their keys to find out.
         case undecided(Register)
-        /// Resolved, but this leader's own transaction record is not chosen yet.
+        /// The inherited transactions are resolved, but this leader's own transaction record is not chosen yet.
         case decided
         case settled
     }
@@ -33,13 +33,12 @@ struct Transactions: Sendable {
     /// The key limit is below `MachineSettings.maximumWaiting`, so that capacity remains for other operations. A single
     /// transaction is always admitted.
     static let maximumKeys = 5_000
-    /// The size limit of a transaction record. Each transaction record repeats the unfinished transactions, and a full
-    /// disk has little space for that.
+    /// The size limit of a transaction record. The size is limited because each transaction record repeats the
+    /// unfinished transactions, and a full disk has little space for that.
     var maximumBytes = MachineSettings().transactionBytes
 
     var inherited = InheritedRecord.unread([:])
-    /// The keys that a read quorum has yet to report, while `inherited` is `.undecided`. `found` has the records of the
-    /// keys that were reported.
+    /// The keys of inherited transactions that a read quorum has yet to report, while `inherited` is `.undecided`.
     var missing: Set<Key> = []
     var found: [Key: Record] = [:]
     /// The open transactions, in the order of their writes. This is a slice, because they usually finish in that order.
@@ -58,8 +57,8 @@ struct Transactions: Sendable {
     var lastChosen: Register?
     /// Whether a transaction record is in flight.
     var isInFlight = false
-    /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. The
-    /// next transaction record replaces theirs.
+    /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. This
+    /// leader's next transaction record replaces the records of these members.
     var outdated: Electorate.Set = 0
     /// When the last transaction ended.
     var idleSince: UInt64 = 0
@@ -108,7 +107,7 @@ struct Transactions: Sendable {
         open[index].chosenWrites += 1
         guard open[index].chosenWrites == open[index].writes.count else { return false }
         let entry = (index == open.startIndex ? open.removeFirst() : open.remove(at: index)).entry
-        // A slice keeps removed elements alive.
+        // Copy the remaining transactions from time to time, because a slice keeps removed elements alive.
         if open.count <= open.startIndex { open = ArraySlice(Array(open)) }
         keys -= entry.expected.count
         bytes -= entry.bytes
@@ -124,8 +123,8 @@ struct Transactions: Sendable {
         open[index].operation = nil
     }
 
-    /// Detaches these operations from their transactions, and returns those that were waiting for the transaction
-    /// record. Their transactions no longer respond to them.
+    /// Detaches these client operations from their transactions, which then continue without responding to the clients.
+    /// Returns the operations that were waiting for the transaction record.
     mutating func abandon(_ operations: Set<UInt64>) -> [UInt64] {
         var abandoned: [UInt64] = []
         for index in open.indices {
@@ -142,7 +141,7 @@ struct Transactions: Sendable {
         for key in keys { locks[key, default: 0] += 1 }
     }
 
-    /// Returns the keys that are no longer locked.
+    /// Releases one lock on each key, and returns the keys that are no longer locked.
     mutating func unlock(_ keys: some Sequence<Key>) -> [Key] {
         keys.filter { key in
             let left = (locks[key] ?? 1) - 1

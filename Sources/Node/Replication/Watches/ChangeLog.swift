@@ -13,7 +13,7 @@ struct ChangeLog: Sendable {
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
-    /// The version at which the log starts. The log contains every chosen change after it, up to `next`.
+    /// The version after which the log starts. The log contains every chosen change after this version, up to `next`.
     private(set) var floor: Version
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
@@ -25,8 +25,8 @@ struct ChangeLog: Sendable {
     let silentUpTo: UInt64
     private(set) var requestedAt: UInt64
     private var prefixes = WatchedPrefixes()
-    /// The watchers' versions that have the ballot of an unknown later leader, each with the confirmation round that
-    /// will show whether that leader exists.
+    /// The versions that watchers have presented with the ballot of a later leader, of which this leader knows nothing.
+    /// Each is mapped to the confirmation round that will show whether that later leader exists.
     private(set) var unverifiedVersions: [Version: UInt64] = [:]
     private static let maximumUnverifiedVersions = 256
     /// Whether the log has no watchers yet, and exists only to continue the previous leader's log if that log arrives.
@@ -50,7 +50,7 @@ struct ChangeLog: Sendable {
 
     /// Records a watch request for the keys with this prefix.
     mutating func watch(_ prefix: [UInt8], now: UInt64) {
-        // Checking all prefixes once a second is enough.
+        // Looking for unwatched prefixes once a second is enough.
         if now / 1_000 != requestedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
         requestedAt = now
         prefixes.watch(prefix, floor: floor, now: now)
@@ -65,11 +65,12 @@ struct ChangeLog: Sendable {
     /// request only.
     mutating func endLaterLeaderCheck(of version: Version) { unverifiedVersions[version] = nil }
 
-    /// Appends the proposal `next`, which has been chosen. `change` is `nil` for a renewal, or if the proposal's record
-    /// was already reported or replaced.
+    /// Appends the proposal `next`, which has been chosen. `change` is `nil` for a renewal that left the value
+    /// unchanged, or if the proposal's record was already reported or replaced.
     mutating func appendChosen(_ change: ChosenChange?) {
         next += 1
-        // A probe's large value would displace the changes that watchers still need.
+        // Writes to probe keys are left out, because their large values would displace the changes that watchers still
+        // need.
         guard let change, change.record.version > floor, !change.key.isProbe else { return }
         entries.append(change)
         bytes += change.bytes
@@ -104,14 +105,14 @@ struct ChangeLog: Sendable {
         return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, ends: ends)
     }
 
-    /// Whether a version of an earlier leader falls between two inherited logs, where no change was committed.
+    /// Whether a version of an earlier leader falls in a gap between two inherited logs, where no change was committed.
     func skips(_ version: Version) -> Bool {
         guard let first = ends.first, version > first else { return false }
         return !ends.contains { $0.ballot == version.ballot && $0 >= version }
     }
 
-    /// Drops the oldest entries if the log exceeds its limits. It drops a quarter at a time, because removing only the
-    /// first entry would cost as much.
+    /// Drops the oldest entries if the log exceeds its limits. A quarter is dropped at a time, because removing one
+    /// entry from the front of the array costs as much as removing many.
     private mutating func trim() {
         guard entries.count > 1, entries.count > ChangeLog.maximumEntries || bytes > ChangeLog.maximumBytes else {
             return
@@ -144,7 +145,8 @@ struct ChangeLog: Sendable {
         return (entries[low..<end], end == entries.count)
     }
 
-    /// The changes of a watched prefix after `version` and up to `floor`; `nil` if a change may be missing.
+    /// The changes of a watched prefix that were trimmed from the log: those after `version` and up to `floor`. Returns
+    /// `nil` if a change may be missing.
     func droppedChanges(of prefix: [UInt8], after version: Version) -> [ChosenChange]? {
         prefixes.changes(of: prefix, after: version, upTo: floor)
     }

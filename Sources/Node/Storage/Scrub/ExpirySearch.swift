@@ -4,8 +4,8 @@ import KVProtocols
 /// them; the leader replaces them with tombstones, as it would for a read.
 ///
 /// The search reads headers, not values, and only in partitions where a value may have expired: all partitions once
-/// after startup, and then those whose earliest expiry has passed. It pauses much longer than it works, however slow
-/// the backend is.
+/// after startup, and then those whose earliest expiry has passed. The search pauses much longer than it works, however
+/// slow the backend is. A round is one visit to every partition.
 ///
 /// `@unchecked Sendable`: only the thread that runs the steps touches `partition`, `after`, `earliest` and
 /// `pauseMilliseconds`; `thread` is set before `init` returns; all other mutable state is behind the monitor.
@@ -19,7 +19,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     /// The pause after each page, as a multiple of the time that the page took.
     private static let pauseFactor = 20
     private static let minimumPause = 10
-    /// The pause between two rounds, needed because a partition with nothing to find is searched quickly.
+    /// The pause between two rounds. Without it, the search would spin while no partition has expired values.
     private static let pauseBetweenRounds = 1_000
     private static let page = 128
     /// The page size for backends that examine all keys for each page.
@@ -49,7 +49,9 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         if driver == .threads { thread = try WorkerThread("kv-expiry") { [self] in run() } }
     }
 
-    /// Marks a partition in which the backend has stored a value that expires. May be called from any thread.
+    /// Schedules a search of a partition in which the backend has stored a value with an expiry. May be called from any
+    /// thread.
+    /// - Parameter time: the earliest time for the search, in milliseconds since 1970.
     func mark(_ partition: PartitionID, dueAt time: UInt64 = 0) {
         monitor.look { $0.dueAt[Int(partition.rawValue)] = min($0.dueAt[Int(partition.rawValue)], time) }
     }
@@ -63,8 +65,8 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     func step() -> WorkerStep {
         guard let count = monitor.look({ $0.isStopping ? nil : $0.dueAt.count }) else { return .ended }
         if after == nil {
-            // A partition that is marked from now on is searched in the next round, whether or not this round sees its
-            // new values.
+            // If the partition is scheduled again from now on, it is searched in the next round, whether or not this
+            // round sees its new values.
             let now: UInt64 = clock.wallMilliseconds()
             let isDue: Bool = monitor.look { state in
                 guard state.dueAt[partition] <= now else { return false }

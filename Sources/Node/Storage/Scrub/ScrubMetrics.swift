@@ -7,8 +7,8 @@ public struct ScrubMetrics: Hashable, Sendable {
     /// The number of records that failed verification twice. A record that is not repaired is counted again in the next
     /// pass.
     public var corrupt: UInt64 = 0
-    /// The number of partitions that have a part in which not even the keys can be read. They are counted again in
-    /// every pass.
+    /// The number of partitions in which the scrub reached a position where not even the keys can be read. They are
+    /// counted again in every pass.
     public var unreadable: UInt64 = 0
     /// The number of completed passes over the whole backend.
     public var passes: UInt64 = 0

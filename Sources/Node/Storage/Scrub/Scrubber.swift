@@ -42,7 +42,7 @@ struct Scrubber {
     /// compared.
     private var digest: PartitionDigest?
     private var hasBegun = false
-    /// The number of entries to read one by one, because the page that contains them could not be read.
+    /// The number of entries that remain to be read one by one, because the page that contains them could not be read.
     private var remainingSingleReads = 0
     /// The average cost of a record on the last page.
     private var meanCost = Scrubber.recordCost
@@ -55,7 +55,7 @@ struct Scrubber {
     /// - Parameters:
     ///   - first: the partition at which the first pass begins. A node picks it at random, so that frequent restarts do
     ///     not always leave out the same partition.
-    ///   - seed: the key of the digests' hash.
+    ///   - seed: the seed of the hash function that the digests use.
     ///   - isFlushing: whether the backend may have new records without their updated digest, or vice versa.
     init(
         _ backend: any StorageBackend, partitions: Int, first: Int, seed: UInt64, limits: Limits,
@@ -232,9 +232,9 @@ struct Scrubber {
         }
     }
 
-    /// Compares the stored digest with the records. If the stored digest was the same before and after the records were
-    /// read, it must equal their sum, unless records are missing or have reappeared. A flush that begins from now on
-    /// can't affect the records already read.
+    /// Compares the stored digest with the digest computed from the records. If the stored digest was the same before
+    /// and after the records were read, the two must be equal, unless records are missing or have reappeared. A flush
+    /// that begins from now on can't affect the records already read.
     private mutating func compareDigests() throws(StorageError) {
         guard digest != nil, !isFlushing() else { return report(.unverified(id)) }
         let now = try storedDigest()

@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// May be used from any thread.
 public final class Ballast: Sendable {
-    /// The free space of the disk, as of the last measurement.
+    /// A measurement of the disk's size and free space.
     struct Measurement {
         let volume: UInt64
         let freeBytes: Int
@@ -22,7 +22,7 @@ public final class Ballast: Sendable {
         var hasFewFiles: Bool { freeFiles < 64 && freeBytes >= 2 * ballastBytes }
     }
 
-    /// The number of files removed at a time.
+    /// The number of files that one call of `freeSome` removes.
     private static let filesPerStep = 4
 
     let pieceBytes: Int
@@ -44,8 +44,9 @@ public final class Ballast: Sendable {
         path = "\(directory)/.kv/ballast"
     }
 
-    /// Whether part of the ballast has been used and the disk does not yet have enough free space again. This state
-    /// persists across restarts. While it is set, writes that only add data should be rejected.
+    /// Whether the disk counts as full, because part of the ballast has been used and the disk does not yet have enough
+    /// free space again. This state persists across restarts. While it is set, writes that only add data should be
+    /// rejected.
     public var isShort: Bool { short.load(ordering: .relaxed) }
 
     /// Whether half of the ballast has been used, so that the rest is reserved for deletes.
@@ -96,7 +97,8 @@ public final class Ballast: Sendable {
                 let wanted = pieceCount(of: try disk.space(in: directory))
                 let half = wanted / 2
                 let removed = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.filesPerStep)
-                // Set even if nothing is left to free, because a node that drops values must report a full disk.
+                // The shortage is recorded even if nothing is left to free, because a node that drops values must
+                // report a full disk.
                 short.store(true, ordering: .relaxed)
                 if pieces.count - removed.count <= half { halfUsed.store(true, ordering: .relaxed) }
                 guard !removed.isEmpty else { return false }
@@ -127,9 +129,11 @@ public final class Ballast: Sendable {
         }
     }
 
-    /// Creates the missing files if the free space is at least twice the ballast's size. Writes up to 8 MiB.
+    /// Creates the missing files if the free space is at least twice the ballast's size, and then clears `isShort`.
+    /// Writes up to 8 MiB.
     /// - Parameter reusable: the free bytes inside the backend's files. If they are at least twice the ballast's size,
-    ///   the shortage also ends, because a backend whose files never shrink returns no space to the disk.
+    ///   `isShort` is cleared even if the files cannot be created, because a backend whose files never shrink returns
+    ///   no space to the disk.
     public func fill(reusable: UInt64 = 0) {
         fileMutex.locked { _ in
             do throws(StorageError) {
@@ -190,7 +194,8 @@ public final class Ballast: Sendable {
             return false
         }
         _ = try disk.makeDirectory(path)
-        // Briefly creates a second set of files, because the reported free space does not account for quotas.
+        // Check that twice the space really exists by briefly creating a second set of files, because the reported free
+        // space does not account for quotas.
         let files = missing + wanted.map { "\($0)-again" }
         var made = 0
         do throws(StorageError) {

@@ -1,31 +1,34 @@
 /// The measured space of a disk, and the parts of it that are reserved or already needed. All sizes are in bytes.
+///
+/// A node has three reserves for a full disk. The disk reserve is a threshold of free space. The journal's reserve is
+/// space that is set aside for journal entries. The `Ballast` consists of filler files that can be removed.
 package struct FreeSpace: Hashable, Sendable {
     var free: Int
     /// The size of the free pages inside the backend's files. The journal cannot use them.
     var reusable = 0
     /// The free space below which the node rejects values.
     var diskReserve = 0
-    /// The accepted writes that the backend has yet to store. `unwritten` is the part that the journal has yet to
-    /// store.
+    /// The size of the accepted writes that the backend has yet to store.
     var unflushed = 0
     var unwritten = 0
-    /// The length of the longest frame for which the journal needs no new space.
+    /// The size of the largest journal frame that fits into the space that the journal has already allocated.
     var allocated = 0
     /// How many more bytes of values the journal's reserve can hold; `nil` if there is no reserve.
     var journalReserve: Int?
-    /// The capacity of the journal's reserve. `acceptedWhileFull` is the size of the writes that the journal has
-    /// accepted since the disk became full.
+    /// The capacity of the journal's reserve.
     var reserveCapacity = 0
     var acceptedWhileFull = 0
-    /// The full size of the ballast. `ballastFile` is the size of one of its files.
+    /// The full size of the ballast.
     var ballast: Int
     var ballastFile: Int
-    /// How much of the ballast has been used. `isBallastShort` is whether the disk therefore counts as full.
+    /// The size of the ballast files that have been removed to free space.
     var usedBallast = 0
     var isBallastShort = false
 
-    /// Whether the journal and the backend both have space for a write. The ballast covers small writes. A larger write
-    /// that did not fit would use up the ballast and then block the journal, and with it all deletes and elections.
+    /// Whether the journal and the backend both have space for a write. A small write always fits, because the ballast
+    /// covers it. A larger write that did not fit would use up the ballast and then block the journal, and with it all
+    /// deletes and elections.
+    /// - Parameter kept: the space that must remain free after the write.
     func holds(_ bytes: Int, keeping kept: Int = 0) -> Bool {
         guard bytes > max(ballastFile, ballast / 4) else { return true }
         let needed = bytes + unflushed
@@ -33,14 +36,16 @@ package struct FreeSpace: Hashable, Sendable {
         return forJournal <= free && needed + kept - reusable <= free - forJournal
     }
 
-    /// Whether a leader may begin a write. The margin is for followers with a little less space. If the write is too
-    /// large for the reserves to finish it should the disk fill up, it must also leave the disk reserve untouched.
+    /// Whether a leader may begin a write. A margin of a quarter allows for followers with a little less space. If the
+    /// write is so large that the reserves could not finish it on a full disk, the write must also leave the disk
+    /// reserve untouched.
     func admits(_ bytes: Int) -> Bool {
         holds(bytes + bytes / 4, keeping: bytes > journalReserve ?? ballast * 3 / 4 ? diskReserve : 0)
     }
 
     /// How many more bytes of values the journal can accept on a full disk, while leaving a part of its reserve for
-    /// deletes. Without a reserve, the journal leaves the same amount in its files, and a quarter of the ballast.
+    /// deletes. A journal without a reserve leaves the same amount free in its existing files, and also leaves a
+    /// quarter of the ballast.
     package var journalBytesForValues: Int {
         // If ballast was needed although the disk reports much free space, the real limit is a quota or the number of
         // inodes.
@@ -49,8 +54,8 @@ package struct FreeSpace: Hashable, Sendable {
         // A frame goes either into an existing file or into a new one.
         let withoutReserve = max(unallocated, allocated - reserveCapacity / 7 + min(unallocated, 0))
         let capacity = journalReserve.map { max(usable, allocated, $0) } ?? withoutReserve
-        // Only deletes can free the space to flush these values, and a large number of deletes also needs the ordinary
-        // segments.
+        // These values can be flushed only after deletes have freed space. The values must therefore not fill the
+        // journal's ordinary segments, which a large number of deletes also needs.
         return min(capacity - unwritten, max(reserveCapacity - acceptedWhileFull, usable / 2 - unflushed))
     }
 }

@@ -2,14 +2,14 @@ import KVProtocols
 
 /// The sizes of a node's reserves for a full disk, in bytes. They are derived from the volume and the largest write.
 package struct Reserves: Hashable, Sendable {
-    /// The size of a ballast file. The other thresholds are multiples of it, so a simulation can scale them all.
+    /// The default size of a ballast file. The other disk space thresholds are multiples of this size, so a simulation
+    /// can scale them all.
     package static let standardUnit = 256 << 10
-    /// The number of values that fit in the journal's reserve: three values that transactions store twice, and the
-    /// space of one value for deletes.
+    /// The size of the journal's reserve, as a number of values of the maximum size. It covers three values, which
+    /// transactions store twice, and the space of one value for deletes.
     private static let valuesPerReserve = 8
 
-    /// The size of the journal's reserve for the configured limits. `largestJournal` is the size for the largest writes
-    /// that peers or a restore can bring.
+    /// The size of the journal's reserve for the configured limits.
     package var journal: Int
     package var largestJournal: Int
 
@@ -27,7 +27,8 @@ package struct Reserves: Hashable, Sendable {
     /// The reserves that are large enough for any Redis command.
     package static let largest = Reserves(valueBytes: ValueLimits.standard.redis, transactionBytes: 0)
 
-    /// The lengths that the journal's reserve can have on a volume. It takes at most a quarter of the volume.
+    /// The range of sizes that the journal's reserve can have on a volume. The reserve takes at most a quarter of the
+    /// volume.
     /// - Parameter volume: the size of the volume; 0 if unknown.
     func journalLengths(volume: UInt64) -> ClosedRange<Int> {
         let limit = volume > 0 ? Int(clamping: volume / 4) : .max

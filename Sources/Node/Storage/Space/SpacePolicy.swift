@@ -1,9 +1,9 @@
 /// Decides which writes a node has space for, from a snapshot of the state of the node's disk and write buffer.
 ///
 /// The rules that users rely on:
-/// - While the journal works, a full disk accepts deletes. It accepts removals while half of the journal's reserve is
-///   unused.
-/// - A write is rejected as `full` only if a disk lacks space. If a flush is merely late, the write waits.
+/// - While the journal works, a full disk accepts deletes. While half of the journal's reserve is unused, a full disk
+///   also accepts removals: writes that remove elements from a value, such as a pop from a list.
+/// - A write is rejected as `full` only if a disk lacks space. If a flush is merely behind, the write waits.
 /// - A follower stores every write that a leader in the same state accepts.
 package struct SpacePolicy: Hashable, Sendable {
     package enum Disk: CaseIterable, Sendable {
@@ -15,14 +15,14 @@ package struct SpacePolicy: Hashable, Sendable {
         case corrupt
     }
 
-    /// How an amount compares with its limit. Leaders stop at the limit and followers at twice the limit, so that a
-    /// follower seldom drops a write that its leader has accepted.
+    /// How an amount compares with its limit. Leaders stop at the limit (`over`) and followers at twice the limit
+    /// (`farOver`), so that a follower seldom drops a write that its leader has accepted.
     package enum Level: CaseIterable, Comparable, Sendable { case below, over, farOver }
 
     package struct Write: Hashable, Sendable {
         package enum Kind: CaseIterable, Sendable {
             case deletes
-            /// Deletes, and an application's `ReclaimNote`s.
+            /// A write that consists of deletes and an application's `ReclaimNote`s.
             case notes
             /// An application's pops, trims and acknowledgements, which rewrite the remainder of their records.
             case removals
@@ -55,7 +55,7 @@ package struct SpacePolicy: Hashable, Sendable {
     package var disk = Disk.writable
     /// The size of the write buffer, compared with `overlay_bytes`.
     package var buffer = Level.below
-    /// The unflushed writes, compared with the share of the free space and inodes that they may use.
+    /// The amount of unflushed writes, compared with the share of the free space and inodes that they may use.
     package var backlog = Level.below
     /// Whether the backend currently accepts no writes.
     package var isFlushBlocked = false
@@ -74,8 +74,8 @@ package struct SpacePolicy: Hashable, Sendable {
         case .writable: break
         }
         if write.isBlockedByPeers { return .full }
-        // Ignore the write buffer's limit, because only such writes can free the space that its flush needs. The
-        // journal's space still bounds them.
+        // On a low disk, only writes that free space get this far. They ignore the write buffer's limit, because the
+        // flush of the buffer needs the space that they free. The journal's space still bounds them.
         if disk == .low { return .accept }
         if buffer == .farOver { return .overloaded }
         if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
@@ -84,7 +84,8 @@ package struct SpacePolicy: Hashable, Sendable {
         return write.kind == .notes || space?.admits(write.bytes) != false ? .accept : .full
     }
 
-    /// Whether a follower may store records. If not, it drops them, and the leader resends them.
+    /// Decides whether a follower may store records. If not, the follower drops the records, and the leader resends
+    /// them.
     /// - Parameter bytes: the size of their values, excluding `ReclaimNote`s.
     package func decide(asFollower bytes: Int) -> Decision {
         if disk == .corrupt { return .corrupt }
@@ -101,8 +102,8 @@ package struct SpacePolicy: Hashable, Sendable {
         (disk == .low || disk == .blocked) && buffer == .below && bytes <= space?.journalBytesForValues ?? 0
     }
 
-    /// Whether a full node has space for a removal. Half of the reserve is kept for the removals that other leaders
-    /// have begun, because a removal that followers drop would block the deletes of its partition.
+    /// Whether a full node has space to begin a removal. Half of the reserve is kept for the removals that other
+    /// leaders have begun, because a removal that followers drop would block the deletes of its partition.
     package func takesRemovals(_ bytes: Int) -> Bool {
         guard disk == .low, let space else { return false }
         return mayUseReserve(bytes: bytes + max(space.reserveCapacity, space.ballast) / 2)
