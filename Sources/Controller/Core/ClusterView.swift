@@ -11,7 +11,7 @@ struct LeaderReport: Hashable, Sendable {
     var progress: Heartbeat.Progress?
 }
 
-/// A read-only snapshot of the stored state and the nodes' liveness. Creating one is O(1).
+/// A read-only snapshot of the controller's stored state and the nodes' liveness. Creating one is O(1).
 struct ClusterView {
     let settings: ControllerSettings
     /// The current time, in monotonic milliseconds.
@@ -25,7 +25,8 @@ struct ClusterView {
     let blockages: [NodeID: NodeMonitor.Blockage]
     /// The time at which each missing link between live nodes was first noticed.
     let missingLinks: [PeerLink: Int]
-    /// Non-nil only in the view that a `Standby` creates.
+    /// The context of a `Standby`, which reports the cluster's status while no controller is available. `nil` in a
+    /// controller's view.
     let standbyContext: StandbyContext?
 
     // MARK: Nodes and partitions
@@ -47,12 +48,13 @@ struct ClusterView {
         state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.dropped(named: name) != nil)
     }
 
-    /// Whether the node joined with `kv node --join`. The stored settings may have come from such a node.
+    /// Whether the node was added with `kv node --join`, as opposed to being listed in the configuration. The launch
+    /// information takes precedence over the settings, because the stored settings may have come from such a node.
     func isJoined(_ node: NodeInfo) -> Bool {
         node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
     }
 
-    /// The live members that know that a recovery has dropped them.
+    /// The live members that know that a recovery has dropped them, that is, has continued the cluster without them.
     var leftBehind: [NodeRecord] {
         state.members.filter { detector.isLive($0.id) && reports[$0.id]?.leftBehind != nil }
     }
@@ -68,8 +70,8 @@ struct ClusterView {
         return map
     }
 
-    /// Whether the nodes of a zone count as one node. This requires `ClusterLevel.zoneIsolation`, because below that
-    /// level a controller that ignores the setting could take over.
+    /// Whether all nodes of a zone count as one node when replicas are placed. This requires
+    /// `ClusterLevel.zoneIsolation`, because below that level a controller that ignores the setting could take over.
     var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
 
     /// How many replicas of one partition these nodes can hold.
@@ -102,8 +104,9 @@ struct ClusterView {
         return leaders
     }
 
-    /// Whether the node's data belongs to another cluster. A node without a map has no data, so it is not foreign,
-    /// unless it runs a binary of cluster level 5: such a binary would delete its data.
+    /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map has no data,
+    /// so it does not count, unless it runs a binary of cluster level 5 (which reports no level): such a binary would
+    /// delete its data.
     func isForeign(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
@@ -116,7 +119,8 @@ struct ClusterView {
 
     private static let isolation = NodeCondition(.isolated, "isolated from all its peers: check its network")
 
-    /// The node's current conditions. A node that has stopped sending heartbeats has none.
+    /// The node's current conditions: partial failures such as a stalled disk. A node that has stopped sending
+    /// heartbeats has none.
     func conditions(of node: NodeID) -> [NodeCondition] {
         if let blockage = blockage(of: node) { return [blockage] }
         guard detector.isLive(node) else { return [] }
@@ -155,8 +159,8 @@ struct ClusterView {
         return health.ok && !healthReasons(of: node).isEmpty
     }
 
-    /// Whether a link between live nodes has been missing for long enough to rule out two other causes: a node that has
-    /// just started, and a node that has exited but still counts as live.
+    /// Whether a link between live nodes has been missing for long enough to count as a network failure. The delay
+    /// rules out a node that has just started, and a node that has exited but still counts as live.
     func isLinkDown(from node: NodeID, to other: NodeID) -> Bool {
         guard let since = missingLinks[PeerLink(from: node, to: other)] else { return false }
         return now - since >= settings.failAfterMilliseconds + 2 * settings.heartbeatMilliseconds

@@ -12,7 +12,8 @@ public actor Controller {
     private var isStopping = false
     private let executor: QueueExecutor
     private let published: PublishedMap
-    /// Reports the cluster's status while the queue of this separate controller is blocked.
+    /// The standby that reports the cluster's status while this controller's queue is blocked. Only a separate (not
+    /// embedded) controller has one.
     nonisolated package let standby: StandbyController?
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -39,7 +40,8 @@ public actor Controller {
         }
     }
 
-    /// `@unchecked Sendable`: every actor that uses the core runs on this serial executor.
+    /// A controller core that several actors use, with its executor. `@unchecked Sendable` is safe because every actor
+    /// that uses the core runs on this serial executor.
     struct SharedCore: @unchecked Sendable {
         let core: ControllerCore
         let executor: QueueExecutor
@@ -84,8 +86,8 @@ public actor Controller {
         flush()
     }
 
-    /// Stops the ticks of `run`. Call it when the process begins to shut down, so that nodes that can no longer reach
-    /// it are not counted as failed.
+    /// Stops the ticks of `run`. Call this when the process begins to shut down, so that nodes that can no longer reach
+    /// the controller are not counted as failed.
     public func stopFailureDetection() { isStopping = true }
 
     /// Performs the periodic work: detects failed nodes, creates the first map, plans and publishes moves, and stores
@@ -98,9 +100,9 @@ public actor Controller {
 
     /// Records a node's heartbeat. The reply contains the node's identity, and the map if it is newer than the node's.
     ///
-    /// A new identity is only an offer. It takes effect once the node has sent a heartbeat with it, so a late request
-    /// from a process that has exited changes nothing. Blocks on the backend when an identity or an address is new, and
-    /// when a move has finished.
+    /// A newly assigned identity is provisional. It takes effect once the node has sent a heartbeat with that identity,
+    /// so a delayed request from a process that has exited changes nothing. Blocks on the backend when an identity or
+    /// an address is new, and when a move has finished.
     /// - Throws: `ControllerError`: `.notReady` while it is unclear which of two processes is the node, or
     ///   `.unavailable`. The node then continues as if the controller were down, and retries.
     public func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
@@ -159,18 +161,20 @@ public actor Controller {
     ///   before the first map, `.unavailable`.
     public func finishUpgrade() throws(ControllerError) { try core.finishUpgrade() }
 
-    /// Transfers leadership away from the node, so that it can be stopped without failing requests. The node leads
-    /// nothing until it restarts or ten minutes have passed. Repeating the call after the transfer also makes the
-    /// node's clients switch to other nodes, unless the node's release does so automatically.
+    /// Transfers leadership away from the node, so that it can be stopped without failing requests. The node leads no
+    /// partition until it restarts or ten minutes have passed. Repeating the call after the transfer also makes the
+    /// node's clients switch to other nodes, unless the node runs a release that does so automatically.
     /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
     ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
 
-    /// Like `handOver`. Returns `false` for a repeated request.
+    /// The same operation as `handOver`, whose name and signature are released API, but with a result.
+    /// - Returns: `false` if the node was already transferring its leadership.
     package func transferLeadership(from name: String) throws(ControllerError) -> Bool { try core.handOver(name) }
 
-    /// Requests that the node compact its backend. The request is sent in the reply to its next heartbeat, and is not
-    /// stored.
+    /// Requests that the node compact its backend. The request is sent in the reply to the node's next heartbeat, and
+    /// is not stored.
+    /// - Returns: `false` if an earlier request is still waiting for the node.
     /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, is already changing its backend,
     ///   or runs too old a release.
     @discardableResult
@@ -181,9 +185,11 @@ public actor Controller {
         try ControllerStore.metadataNames(in: backend)
     }
 
-    /// Collects the state of all nodes. Unless the request is a dry run, this method then reconstructs the cluster map
-    /// from that state, with a map that is newer than any node's. This takes a few heartbeats, and a few more seconds
-    /// if nodes do not respond. An interrupted recovery has changed only the nodes' fences, and can be repeated.
+    /// Recovers the cluster: collects the state of all nodes and, unless the request is a dry run, reconstructs from it
+    /// a cluster map that is newer than any node's.
+    ///
+    /// This takes a few heartbeats, and a few more seconds if nodes do not respond. An interrupted recovery has only
+    /// fenced the nodes, and can be repeated.
     /// - Throws: `ControllerError`: `.conflict` if no recovery is needed, a node runs an old release, or data may be
     ///   lost and the operator has not accepted the loss; `.unknownNode`; `.unavailable`.
     package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
@@ -223,7 +229,7 @@ public actor Controller {
         try core.restoreTokens(backup)
     }
 
-    /// Adds an audit event. Returns `false` before the first map exists and after `retire`.
+    /// Adds an audit event. Returns `false`, and records nothing, before the first map exists and after `retire`.
     package func record(_ record: AuditRecord) -> Bool { core.record(record) }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument
@@ -231,7 +237,7 @@ public actor Controller {
         try core.replaceToken(name, with: token)
     }
 
-    /// Synchronizes the tokens of the controller's own process, as heartbeats do for nodes.
+    /// Synchronizes the access tokens of the controller's own process with the cluster's, as heartbeats do for nodes.
     package func exchangeTokens(_ report: TokenReport) -> TokenLedger? { core.exchangeTokens(report) }
 
     // MARK: Documents
@@ -256,8 +262,9 @@ public actor Controller {
 
     package func reachableNodes() -> [NodeEndpoint] { core.reachableNodes() }
 
-    /// The names of live nodes that clients should avoid if other nodes are available: nodes that are stopping, are in
-    /// a minority, have a stalled disk, or are late with their heartbeat. O(nodes²).
+    /// The names of live nodes that may be unable to serve requests, and that clients should therefore avoid if other
+    /// nodes are available: nodes that are stopping, are in a minority, have a stalled disk, or are late with their
+    /// heartbeat. O(nodes²).
     public func doubtfulNodes() -> Set<String> { core.isRetired ? [] : RoutingReport(view: core.view).doubtfulNodes() }
 
     /// Up to `limit` events (at most 1,000) with IDs above `after`, oldest first. Without `after`, the newest events.
@@ -280,7 +287,7 @@ public actor Controller {
 
     package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
 
-    /// Why the node cannot restart with a wiped data directory; `nil` if it can. O(partitions).
+    /// The reason why the node cannot restart with a wiped data directory; `nil` if it can. O(partitions).
     package func obstacle(toWiping name: String) -> String? { core.obstacle(toWiping: name) }
 
     /// For tests; see `ControllerCore.checkInvariants`.

@@ -7,7 +7,7 @@ package import Logging
 /// give the same results. Not thread-safe. `Controller` documents the operations.
 package final class ControllerCore {
     /// The heartbeat interval while partitions are moving. It is short because each step of a move waits for a
-    /// heartbeat, and with small partitions those waits take most of the time.
+    /// heartbeat, and with small partitions those waits take most of the move's time.
     private static let movingHeartbeatMilliseconds = 100
 
     private let clock: ControllerClock
@@ -29,7 +29,9 @@ package final class ControllerCore {
     private var host = HostProblems()
     private var invariants = StateInvariants()
 
-    /// - Parameter random: the source of cluster IDs, process IDs and recovery epochs. Seed each start differently.
+    /// Creates a core that stores its state in `backend`.
+    /// - Parameter random: the source of cluster IDs, process IDs and recovery epochs. Seed it differently at each
+    ///   start.
     package convenience init(
         settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock,
         random: any RandomNumberGenerator
@@ -98,7 +100,8 @@ package final class ControllerCore {
         let rejection: HeartbeatReply? = try gatekeeper.screen(heartbeat, as: standing, now: now)
         if rejection == nil { standing = .member }
         var reply = rejection ?? replyToMember(heartbeat, now: now)
-        // Without a map, only the configuration determines whose tokens `kv recover` may accept.
+        // While there is no map, only the configuration determines which nodes are trusted to exchange the tokens that
+        // `kv recover` may accept.
         if reply.verdict == .welcome, reply.isRelay != true,
             standing.permits(clusterMap == nil ? .reportState : .participate)
         {
@@ -137,7 +140,7 @@ package final class ControllerCore {
         return reply
     }
 
-    /// Call every 100 ms with the time of the monotonic clock.
+    /// Performs the periodic work. Call it every 100 ms with the time of the monotonic clock.
     package func tick(nowMilliseconds now: Int) {
         guard !isRetired else { return }
         monitor.detectFailures(now: now)
@@ -157,7 +160,8 @@ package final class ControllerCore {
     private func watchPartitions(now: Int) {
         let (view, leaders): (ClusterView, [LeaderReport?]) = (view, view.leaders())
         let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
-        // An outdated map does not show which keys are available.
+        // Outages are not logged while the store rejects commits, because its map may then be outdated, and an outdated
+        // map does not show which keys are available.
         if !store.isReadOnly { outages.step(health, now: now, events: store.events) }
         healthHistory.step(view, leaders: leaders, health: health, now: now)
     }
@@ -177,7 +181,7 @@ package final class ControllerCore {
         tracker.recordSteps(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
     }
 
-    /// Finishes completed tasks and reports the progress of the remaining ones.
+    /// Finishes the repairs, rebalances and drains that are complete, and reports the progress of the remaining ones.
     private func updateTasks(now: Int) {
         guard let map = clusterMap else { return }
         tracker.endRepairs(map, now: now)
@@ -200,8 +204,8 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
-        // The node belongs to a diverged cluster. Removing it would end the contact through which that cluster learns
-        // of this one.
+        // After a recovery, a dropped node may have continued the cluster separately. Removing that node would end the
+        // contact through which its continuation learns of this one.
         guard !view.isAwaited(name) || !gatekeeper.foreignProcesses.divergedNames(view).contains(name) else {
             throw ControllerError(
                 .conflict,
@@ -243,6 +247,7 @@ package final class ControllerCore {
 
     func record(_ record: AuditRecord) -> Bool { AuditEvents(store: store).record(record) }
 
+    /// Starts transferring the node's leadership to its peers, so that the node can be stopped.
     /// - Returns: `false` if the node was already transferring its leadership.
     @discardableResult
     package func handOver(_ name: String) throws(ControllerError) -> Bool {
@@ -276,7 +281,7 @@ package final class ControllerCore {
         try gatekeeper.beginRecovery(request)
     }
 
-    /// - Returns: `nil` while the recovery waits for nodes.
+    /// Advances the recovery, and returns its result; `nil` while the recovery is waiting for nodes.
     package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
         let document = try gatekeeper.pollRecovery(random: &random)
         guard document?.done == true else { return document }
@@ -323,7 +328,8 @@ package final class ControllerCore {
     package func obstacle(toWiping name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
-            // While the cluster is degraded, the health status does not show that the controller is still starting.
+            // While the cluster is degraded, the health status does not show that the controller is still starting, so
+            // that is checked separately.
             ?? (plannedChanges.isStarting(Assessment(view, plannedChanges)) ? "the controller has just started" : nil)
     }
 

@@ -19,11 +19,12 @@ public struct ControllerSettings: Hashable, Sendable {
     public var failAfterMilliseconds: Int
     /// How long a node must be down before its replicas are rebuilt on other nodes.
     public var replaceAfterMilliseconds: Int
-    /// How long the first map waits for configured nodes that are missing.
+    /// How long the controller waits for missing configured nodes before it creates the first cluster map without them.
     public var bootstrapWaitMilliseconds: Int
     /// The maximum number of partitions that move concurrently.
     public var movesInFlight: Int
-    /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
+    /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to the moves
+    /// in which a node sends one.
     public var movesPerNode: Int
     /// The configuration that joining nodes start from. The controller does not interpret it.
     package var joinTemplate = ""
@@ -36,12 +37,13 @@ public struct ControllerSettings: Hashable, Sendable {
     package var isNetworked = false
     /// Whether the URLs in advice use `https`.
     package var isSecured = false
-    /// The `host:port` of the separate controller, or else of the first node's control port.
+    /// The `host:port` of the separate controller if there is one, and otherwise of the first node's control port.
     package var firstControlAddress = ""
-    /// Whether these nodes cannot have belonged to an earlier cluster, as in a test on ports that were just reserved.
-    /// The node that creates the cluster then need not wait for heartbeats from an earlier cluster.
+    /// Whether it is certain that these nodes never belonged to an earlier cluster, as in a test on ports that were
+    /// just reserved. The node that creates the cluster then need not wait for heartbeats from an earlier cluster.
     package var hasNoPredecessor = false
-    /// See `ClusterView.isolatesZones`.
+    /// Whether the configuration requests that no two replicas of a partition share a zone. `ClusterView.isolatesZones`
+    /// tells whether that is in effect.
     package var isolatesZones: Bool = false
     var mode = ControllerMode.separate
 
@@ -63,7 +65,7 @@ public struct ControllerSettings: Hashable, Sendable {
         self.movesPerNode = movesPerNode
     }
 
-    /// The maximum number of distinct nodes in the registry. It bounds the registry however many processes try to join.
+    /// The maximum number of node records that the controller keeps, however many processes try to join.
     static let maximumNodes = 256
 }
 
@@ -71,10 +73,10 @@ public struct ControllerSettings: Hashable, Sendable {
 enum ControllerMode: Hashable, Sendable {
     /// In its own process, with its state in a data directory.
     case separate
-    /// In the leader of the system partition.
+    /// In the node that leads the system partition, the replicated partition that stores the controller's state.
     case embedded(node: String)
-    /// In the first node, until the first map exists.
+    /// In the first configured node, to create the cluster. This mode ends when the first map exists.
     case founding
-    /// In any node while the system partition has no leader. It can only recover the cluster.
+    /// In any node while the system partition has no leader. A controller in this mode can only recover the cluster.
     case standIn
 }

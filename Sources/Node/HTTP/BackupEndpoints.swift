@@ -12,7 +12,8 @@ internal import NIOCore
 struct BackupEndpoints {
     let service: KeyService
 
-    /// `GET /backup`
+    /// `GET /backup` returns the number of partitions, the cluster level, and whether backups and raising versions are
+    /// possible.
     func describe(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         _ = try parameters(of: request, known: [])
@@ -24,7 +25,7 @@ struct BackupEndpoints {
                 mayRaiseVersions: service.backups.mayRaiseVersions(request.grant), level: map.level))
     }
 
-    /// `GET /backup/page`
+    /// `GET /backup/page` returns the next page of a partition's point-in-time scan.
     func page(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         let query = try parameters(of: request, known: ["partition", "id", "prefix", "cursor"])
@@ -49,7 +50,7 @@ struct BackupEndpoints {
             body: .inPieces(ByteBuffer(bytes: bytes)))
     }
 
-    /// `POST /restore/floor`
+    /// `POST /restore/floor` sets a lower bound for a partition's future versions.
     func raiseVersions(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
         let query = try parameters(of: request, known: ["partition", "counter", "prefix", "partitions"])
@@ -59,8 +60,9 @@ struct BackupEndpoints {
         return try JSON.response(["counter": counter])
     }
 
-    /// `POST /backup/report`. The handler only validates the report, which `AuditedRequest` then records. A snapshot
-    /// takes many requests to several nodes, so only the client knows the snapshot's outcome.
+    /// `POST /backup/report` lets a client report the outcome of a snapshot or restore for the audit log. A snapshot
+    /// takes many requests to several nodes, so only the client knows its outcome. This handler only validates the
+    /// report, which `AuditedRequest` then records.
     func report(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
         let counts: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]
@@ -85,7 +87,8 @@ struct BackupEndpoints {
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {
         let query = try QueryParameters(request.query, known: known + ["node"])
         try query.checkNode(service)
-        // This value precedes the prefix in an audit record, and must not be able to forge or displace the prefix.
+        // An audit record lists `partitions` before the key prefix. The parameter's characters and length are
+        // restricted, so that it cannot forge the prefix or push it out of the record.
         let selection: [UInt8] = query.bytes("partitions") ?? []
         guard selection.count <= 32, selection.allSatisfy("0123456789abcdef,-~".utf8.contains) else {
             throw Problem.badRequest(

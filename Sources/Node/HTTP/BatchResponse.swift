@@ -6,9 +6,10 @@ internal import KVOperations
 internal import KVService
 internal import NIOCore
 
-/// Turns the results of a batch into its response. Completions are called once, on any thread.
+/// Turns the results of a batch into its HTTP response. Each `completion` is called once, on any thread.
 struct BatchResponse: Sendable {
-    /// How long a streamed batch waits for all results, in order to send them together.
+    /// How long a streamed batch holds results back in order to send them all together. After this time, results are
+    /// sent as they arrive.
     private static let gatherTime: TimeAmount = .milliseconds(20)
 
     let items: [NamedOperation]
@@ -68,7 +69,7 @@ struct BatchResponse: Sendable {
             let leader: String? = isStreamed && result?.leader != server ? result?.leader : nil
             json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
                 guard let result else { throw StatusMapping.responseFull }
-                // Escapes may have made the earlier values longer than their reservation.
+                // JSON escaping may have made the values written so far longer than the memory reserved for them.
                 if case .value = result.outcome { try lease.require(length + result.outcome.valueBytes) }
                 return result
             }

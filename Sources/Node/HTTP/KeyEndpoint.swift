@@ -7,8 +7,8 @@ internal import KVProtocols
 internal import KVService
 internal import NIOCore
 
-/// Handles the requests for `/kv/{key}` that `KeyFastPath` does not: bodies of any allowed length, chunked bodies,
-/// bodies after `Expect`, local reads, and increments.
+/// Handles the requests for `/kv/{key}` that `KeyFastPath` does not handle: bodies of any allowed length, chunked
+/// bodies, requests with an `Expect` header, local reads, and increments.
 struct KeyEndpoint {
     let service: KeyService
     let bounds: BodyBounds

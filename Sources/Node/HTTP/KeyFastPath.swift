@@ -55,7 +55,7 @@ private struct Responder: ResultReceiver {
     let completion: @Sendable (Document) -> Void
 
     func receive(_ result: OperationResult, lease: MemoryLease?) {
-        // Small responses are most of the traffic, and must not pay for a closure.
+        // Small responses are most of the traffic, so they are encoded here without allocating a closure.
         guard result.outcome.valueBytes >= LargeWork.minimumBytes else { return respond(result, lease: lease) }
         LargeWork.start(bytes: result.outcome.valueBytes) { respond(result, lease: lease) }
     }
@@ -66,7 +66,7 @@ private struct Responder: ResultReceiver {
             document = try request.document(of: result, to: operation)
             lease?.settle(at: document.body.count)
             document.lease = lease
-            // Escapes can make a small value a large response.
+            // JSON escaping can turn a value that was too small for a lease into a response that needs one.
             if lease == nil, document.body.count > MemoryBudget.exemptBytes {
                 let lease = MemoryLease(service.responses, reader: reader)
                 try lease.require(document.body.count)

@@ -1,9 +1,11 @@
 internal import KVHTTP
 internal import KVProtocols
 
-/// The encoding of keys in paths: percent-decoded once, with several segments allowed and no normalization. `POST` to a
-/// path that ends in `/increment` increments the key before that suffix. A key that itself ends in `/increment` is
-/// accessible with the other methods.
+/// Decodes the key in a URL path. The key is percent-decoded once, may span several path segments, and is not
+/// normalized.
+///
+/// A `POST` to a path that ends in `/increment` increments the key before that suffix. A key that itself ends in
+/// `/increment` is accessible with the other methods.
 enum KeyPath {
     static func key(_ raw: Substring.UTF8View) throws(Problem) -> Key {
         guard let bytes = percentDecoded(raw) else {
@@ -22,16 +24,18 @@ enum KeyPath {
     }
 }
 
-/// The limits on body lengths, in bytes.
+/// The limits on the length of request bodies and of the values in them, in bytes.
 struct BodyBounds {
     let value: Int
-    /// The limit for any body. JSON escapes make a value longer; a value of mostly escapes that does not fit must be
-    /// sent raw.
+    /// The limit for a JSON body. JSON escaping makes a value longer, so a value that consists mostly of escapes may
+    /// not fit, and must then be sent raw.
     let json: Int
-    /// The limits for a raw value. The records of Redis databases must be restorable, so `json` does not limit them.
+    /// The limits for a body that is a raw value. `json` does not cap the limit for the records of Redis databases,
+    /// because those must be restorable.
     let raw: ValueLimits
 
-    /// By default, a body has space for one value as base64 in JSON, and as much again for small values in a batch.
+    /// Derives the limits from the node's value limits. Without `maximumBodyLength`, a JSON body has space for one
+    /// value of the maximum size in base64, plus extra space for the small values of a batch.
     init(_ limits: ValueLimits, maximumBodyLength: Int?) {
         json = maximumBodyLength ?? 2 * limits.ordinary + 1 << 20
         value = min(limits.ordinary, json)

@@ -6,7 +6,7 @@ internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
-/// A parsed request to `/kv/{key}`, from either parser.
+/// A parsed request to `/kv/{key}`. The fast path and the general path both use it.
 struct KeyRequest {
     private static let path: StaticString = "/kv/"
     private static let increment: StaticString = "/increment"
@@ -22,11 +22,12 @@ struct KeyRequest {
     /// The media type of the body.
     private let mediaType: String?
     let timeout: Int
-    /// Whether only this node's own data is requested.
+    /// Whether the client requested a local read, which uses only this node's replica and may be stale.
     let isLocal: Bool
-    /// Whether a value's JSON form gets its own entity tag, which requires that all nodes understand such tags.
+    /// Whether a value's JSON representation has a different ETag from its raw representation, which requires that all
+    /// nodes understand such tags.
     let jsonFormHasOwnETag: Bool
-    /// Whether the response to a write includes the write's path through the replicas.
+    /// Whether the response to a write reports when each replica stored the write.
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
@@ -34,9 +35,10 @@ struct KeyRequest {
     private var keepsExpiry: Bool = false
     private let ttl: [UInt8]?
 
+    /// Parses the method, key, headers and query parameters, but not the body.
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
     init(_ head: borrowing RequestHead, service: KeyService) throws(Problem) {
-        // Works on bytes, because finding character boundaries is slow.
+        // The path is processed as bytes, because finding character boundaries is slow.
         let rest = head.path.utf8.dropFirst(KeyRequest.path.utf8CodeUnitCount)
         switch head.method {
         case .get, .head: verb = .get
@@ -51,7 +53,7 @@ struct KeyRequest {
         ifNoneMatch = head.ifNoneMatch
         mediaType = verb == .put ? head.mediaType : nil
         key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
-        // The service checks this too, but only after the body has been read.
+        // `KeyService` also checks the permission for the key, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         jsonFormHasOwnETag = service.level >= ClusterLevel.formTags
         if let plain = KeyRequest.plainTimeout(in: head.query) {
@@ -91,8 +93,8 @@ struct KeyRequest {
     /// A hint for error messages. `curl -d` sends a form's content type, which is treated as JSON.
     private static let rawBodyHint: String = "; send a raw value with Content-Type: application/octet-stream"
 
-    /// The timeout if the query has no other parameter, as in most requests of the client libraries. Returns `nil` if
-    /// the query needs full parsing.
+    /// Returns the request's timeout if the query is absent or has only a valid `timeout` parameter, as in most
+    /// requests of the client libraries. Returns `nil` if the query needs full parsing.
     static func plainTimeout(in query: Substring?) -> Int? {
         guard let query else { return ServiceLimits.defaultTimeout }
         let name: String.UTF8View = "timeout=".utf8
@@ -159,7 +161,7 @@ extension QueryParameters {
         try integer("timeout", in: ServiceLimits.timeouts) ?? ServiceLimits.defaultTimeout
     }
 
-    /// Whether only this node's own data is requested.
+    /// Whether the client requested a local read, which uses only this node's replicas. Also calls `checkNode`.
     func isLocal(_ service: KeyService) throws(Problem) -> Bool {
         try checkNode(service)
         switch try text("consistency") {

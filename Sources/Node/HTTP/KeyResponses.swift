@@ -8,9 +8,9 @@ internal import NIOCore
 /// Builds the response documents for requests for a key.
 extension KeyRequest {
     /// Converts the outcome of an operation to the client's response.
-    /// - Throws: the `Problem` for a failure; it names the leader, if one decided the outcome.
+    /// - Throws: the `Problem` for a failure. It names the leader, if a leader decided the outcome.
     /// - Parameters:
-    ///   - path: the path of a write, as seen by the leader.
+    ///   - path: for a traced write, when each replica stored it, as seen by the leader.
     ///   - node: the node that received the request.
     func document(
         of result: OperationResult, to operation: Operation, path: WritePath? = nil, by node: String = ""
@@ -72,9 +72,9 @@ extension KeyRequest {
         return document
     }
 
-    /// Adds an explanation to the problem if `If-Match` has only a weak tag, which never matches (RFC 9110, 13.1.1).
-    /// Such a tag comes from a response that a proxy has changed. Without the explanation, the message would name
-    /// exactly the version that the client sent.
+    /// Adds an explanation to the problem if `If-Match` names the current version only as a weak tag, which never
+    /// matches (RFC 9110, 13.1.1). Such a tag comes from a response that a proxy has changed. Without the explanation,
+    /// the message would report a mismatch with exactly the version that the client sent.
     private func explained(_ problem: Problem, _ version: Version) throws(Problem) -> Problem {
         guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
         var problem = problem
@@ -97,7 +97,7 @@ extension KeyRequest {
         return json.finishBytes()
     }
 
-    /// The response to a delete: 204 even if the key had no value, because the requested state holds.
+    /// The response to a delete: 204 even if the key had no value, because the key is absent afterwards in either case.
     private func deleted(_ leader: String?) -> Document { Document(.noContent, leader: leader) }
 }
 
@@ -113,8 +113,8 @@ extension JSONWriter {
         }
     }
 
-    /// Writes the path of a write. The times are included only if the node that received the request is the key's
-    /// leader.
+    /// Writes the `path` field of a traced write: the node that received the request, the leader, and when each replica
+    /// stored the write. The times are included only if the node that received the request is the key's leader.
     mutating func path(_ path: WritePath?, entryNode: String, leader: String?) {
         name("path")
         beginObject()
@@ -155,7 +155,7 @@ extension JSONWriter {
 }
 
 extension Problem {
-    /// This problem, with the name of the leader that decided the request.
+    /// Returns this problem with the name of the leader that decided the request's outcome.
     fileprivate func naming(_ leader: String?) -> Problem {
         var problem = self
         problem.leader = leader

@@ -5,7 +5,8 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVService
 
-/// An operation as it appears in the lists of `/batch` and `/txn`.
+/// An operation as it appears in the lists of `/batch` and `/txn`, together with the `op` name and the key that its
+/// result repeats.
 struct NamedOperation: Sendable {
     let name: String
     let key: Key

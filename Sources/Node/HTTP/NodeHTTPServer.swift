@@ -10,11 +10,13 @@ public import ServiceLifecycle
 
 /// The HTTP API of one node: keys, listings, batches, replicas, health and metrics.
 ///
-/// HTTP/1.1 only. It keeps no state except metrics, and queries the service for everything.
+/// The server supports only HTTP/1.1. It keeps no state except metrics, and gets everything else from the node's
+/// service.
 public struct NodeHTTPServer: Service {
     private let server: HTTPServer
     private let service: KeyService
 
+    /// Creates a server for a node. It starts listening in `run`.
     /// - Parameters:
     ///   - port: 0 selects any free port.
     ///   - hosts: the host names by which clients may address this server.
@@ -40,7 +42,8 @@ public struct NodeHTTPServer: Service {
             logger: logger, onBound: onBound)
     }
 
-    /// A listener for a service that other listeners may share. The service's limits on watches and responses apply.
+    /// Creates a server for a `KeyService` that other listeners may share. The service's limits on watches and response
+    /// memory apply to all of them together.
     /// - Parameter controllerURL: the controller's base URL for clients.
     package init(
         sharing service: KeyService, host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts,
@@ -55,13 +58,13 @@ public struct NodeHTTPServer: Service {
             responses: service.responses,
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { await service.status().clusterID.map { String($0) } },
-            // The only error is that there is no map yet.
+            // This throws only if the node has no cluster map yet.
             gate: CertificateGate(members: { (try? await service.backups.map())?.nodes ?? [] }),
             onBound: onBound)
     }
 
-    /// Makes clients open new connections, which may go to other nodes. Call at the start of a shutdown, while the
-    /// process is still serving.
+    /// Starts draining connections, so that clients reconnect, possibly to other nodes. Call this at the start of a
+    /// shutdown, while the process is still serving.
     public func windDown() { server.windDown() }
 
     /// Serves until cancelled, or until a graceful shutdown, which finishes the requests in progress and ends watches.

@@ -29,7 +29,8 @@ extension Routes {
             Route(
                 "/ttl/*", label: "kv", access: writing, inputs: RouteInputs.ttl,
                 respond: TTLEndpoint(service: service).respond),
-            // A list of gets is a read, so the service checks the permissions for each operation.
+            // A batch or transaction of only gets is a read, so these two routes need only read permission. The service
+            // checks the permissions for each operation.
             Route(
                 "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? batch : nil, respond: batch.respond),
@@ -62,8 +63,8 @@ extension Routes {
 }
 
 extension Route {
-    /// The same route, but it adds the node's name to its responses and converts the service's errors to problem
-    /// documents.
+    /// Returns this route, wrapped so that it adds the node's name to its responses and converts the service's errors
+    /// to a `Problem`.
     fileprivate func named(_ node: String) -> Route {
         let servedBy = HTTPField(name: .kvServedBy, value: node)
         return responding { request, respond in

@@ -23,7 +23,8 @@ struct PrefixEndpoint {
 
     func delete(_ request: RequestContext) async throws -> Response {
         let query = try QueryParameters(request.query, known: Self.parameters + ["all", "dry_run"])
-        // An empty `all=` may come from an unset variable, just as an empty `prefix=` may.
+        // An empty `all=` does not count as true, because it may come from an unset shell variable, just as an empty
+        // `prefix=` may.
         let allowsAll = try query.boolean("all") == true && query.bytes("all") != []
         guard allowsAll || query.bytes("prefix")?.isEmpty == false else {
             throw Problem.badRequest(
@@ -62,7 +63,8 @@ struct PrefixEndpoint {
         return Document(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
-    /// Encodes the last key as a cursor. If there are several passes, a NUL and the number of the pass precede the key.
+    /// Encodes the last processed key as a cursor. If the delete takes two passes (see `PrefixPass`), a NUL and the
+    /// number of the pass precede the key.
     private static func cursor(_ progress: PrefixProgress) -> [UInt8] {
         let bytes = (progress.pass == .only ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
         return bytes.isEmpty ? start : Base64.encodeURLSafe(bytes)

@@ -5,7 +5,8 @@ internal import KVProtocols
 internal import KVService
 internal import NIOCore
 
-/// `POST /session` puts, renews and deletes the keys of a session, and returns a status for each, like a batch.
+/// `POST /session` puts, renews and deletes the keys of a session, and returns a status for each, like a batch. A
+/// session is a set of keys that a client keeps alive by renewing their TTL.
 struct SessionEndpoint {
     private static let outdated = Problem(
         .conflict, "receipt_outdated",

@@ -7,7 +7,7 @@ internal import KVProtocols
 internal import KVService
 internal import NIOCore
 
-/// A node's own status: `/readyz`, `/health`, `/metrics`.
+/// The endpoints that report this node's status: `/readyz`, `/health` and `/metrics`.
 struct StatusEndpoints {
     let service: KeyService
     let controllerURL: String?
@@ -25,7 +25,7 @@ struct StatusEndpoints {
         return try JSON.response(document)
     }
 
-    /// Responds with 503 if the node cannot serve.
+    /// `GET /health` describes the node's state. The status code is 503 if the node cannot serve requests.
     func health(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
         var document = NodeHealthDocument(

@@ -57,7 +57,8 @@ package enum StatusMapping {
         }
     }
 
-    /// Returns whether the transaction's comparisons held, and the outcomes of its operations.
+    /// Returns whether the transaction's comparisons were all true (`isCommitted`), and the outcomes of the operations
+    /// in the branch that ran.
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction

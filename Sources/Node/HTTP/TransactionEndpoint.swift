@@ -10,7 +10,7 @@ internal import KVService
 internal import NIOCore
 
 /// `POST /txn` compares some keys and then runs one of two lists of operations, atomically and at a single point in
-/// time. All keys must have the same slot. Short requests take the fast path.
+/// time. All keys must hash to the same slot. Short requests take the fast path.
 struct TransactionEndpoint: FastPath {
     let service: KeyService
     let bounds: BodyBounds
@@ -97,7 +97,7 @@ extension TransactionBody {
     }
 }
 
-/// The body of a request: `{"if": […], "then": […], "else": […]}`, each optional.
+/// The body of a `POST /txn` request: `{"if": […], "then": […], "else": […]}`. Each field is optional.
 struct TransactionBody {
     /// The maximum length of a body in bytes: enough for the maximum number of keys, and for values in which every byte
     /// is escaped.

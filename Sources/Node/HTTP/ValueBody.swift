@@ -18,7 +18,7 @@ struct ValueBody {
         mediaType == "application/json" || mediaType == "application/x-www-form-urlencoded"
     }
 
-    /// Reads a whole body: JSON with `value`, `encoding` and `ttl`, or the value itself.
+    /// Parses a complete body: JSON with `value`, `encoding` and `ttl`, or the value itself.
     init(_ body: ByteBuffer, type: String?, queryTTL: [UInt8]?) throws(Problem) {
         // `curl -F` surrounds the value with boundaries and names.
         guard type != "multipart/form-data" else {
@@ -40,8 +40,8 @@ struct ValueBody {
         }
     }
 
-    /// Rejects a document that describes a value but has no JSON content type. Many HTTP libraries send no content type
-    /// by default, and storing the document's text is never intended.
+    /// Rejects a body that looks like a JSON document with a `value` field. Call this for a request without a content
+    /// type: many HTTP libraries send none by default, and storing the document's text is never intended.
     private static func requireType(of body: ByteBuffer) throws(Problem) {
         guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return }
         do { _ = try parse(body) } catch { return }
@@ -91,7 +91,7 @@ struct ValueBody {
     }
 }
 
-/// The JSON fields that describe a value, wherever they appear.
+/// Parses the JSON fields `value`, `encoding` and `ttl`, which several kinds of request have in common.
 struct ValueFields {
     private var text: [UInt8]?
     private var isBase64: Bool?

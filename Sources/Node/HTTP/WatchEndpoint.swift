@@ -11,8 +11,8 @@ internal import NIOCore
 /// `GET /watch`: streams every change of a key, or of the keys under a prefix, as server-sent events, from any node.
 ///
 /// - `put`, `delete`, `expire`: a change that is durable on a write quorum. The changes of one key arrive in order.
-/// - `reset`: every change from now on is sent, and `GET /keys` returns the current state. A reset is sent before the
-///   first change, and again if changes were lost.
+/// - `reset`: the client should read the current state with `GET /keys`; every change from now on is sent. A reset is
+///   sent before the first change, and again if changes were lost.
 /// - `heartbeat`: sent once a second, and sooner after changes. Its ID holds the client's position. Sending that ID as
 ///   `Last-Event-ID` to any node resumes the stream from there. Events after the last ID are repeated.
 struct WatchEndpoint {
@@ -27,7 +27,8 @@ struct WatchEndpoint {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["prefix", "key", "values", "heartbeat"])
         let heartbeat: Duration = .seconds(try query.integer("heartbeat", in: ServiceLimits.heartbeats) ?? 1)
-        // Older servers ignore unknown `Accept` parameters, whereas they would reject an unknown query parameter.
+        // This option is a parameter of `Accept`, because older servers ignore unknown parameters there, whereas they
+        // would reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
@@ -47,7 +48,7 @@ struct WatchEndpoint {
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= LargeWork.minimumBytes { try await Self.reserve(bytes, in: lease) }
                     let text = await LargeWork.run(bytes: bytes) { encoder.text(of: report) }
-                    // The connection is charged for the text until it has been sent.
+                    // The lease can be released, because the text counts against the connection until it has been sent.
                     lease.settle(at: 0)
                     if let text { try await writer.write(text) }
                 }
@@ -61,7 +62,7 @@ struct WatchEndpoint {
         let bytes = valueBytes * JSONWriter.maximumExpansion
         while !lease.reserveIfFree(bytes) {
             guard ContinuousClock.now < deadline else {
-                // Only this last attempt can count as a rejection.
+                // Unlike `reserveIfFree`, `reserve` counts a failure as a rejection, so only the last attempt uses it.
                 if lease.reserve(bytes) { return }
                 throw NoMemory()
             }

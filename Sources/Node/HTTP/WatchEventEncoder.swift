@@ -6,12 +6,13 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Writes the events of one stream: the changes and, periodically, the position.
+/// Encodes the server-sent events of one watch: the changes and, periodically, the position from which the client can
+/// resume.
 final class WatchEventEncoder: Sendable {
     private let values: Bool
     private let reportsProgress: Bool
-    /// The stream's position tracker. It is locked because both the stream's task and its shortcut use it, one at a
-    /// time.
+    /// Decides when the stream reports its position. It needs a lock because both the stream's task and its fast path
+    /// (`WatchShortcut`) use it, one at a time.
     private let positions: Mutex<WatchPositions>
 
     init(values: Bool, reportsProgress: Bool, positions: WatchPositions) {
@@ -20,7 +21,7 @@ final class WatchEventEncoder: Sendable {
         self.positions = Mutex(positions)
     }
 
-    /// The events to write; `nil` when there are none yet.
+    /// Encodes the events for a report; `nil` if there is nothing to send yet.
     func text(of report: WatchReport) -> ByteBuffer? {
         var text = ByteBuffer()
         for (index, change) in report.changes.enumerated() {
@@ -64,7 +65,7 @@ final class WatchEventEncoder: Sendable {
         }
         json.endObject()
         var line: [UInt8] = json.finishBytes()
-        line.removeLast()  // the newline
+        line.removeLast()  // Removes the trailing newline.
         return line
     }
 }

@@ -4,7 +4,7 @@ package import KVNode
 /// Decides when a watch's stream reports its position, and encodes the position. A client can resume from that position
 /// on any node.
 package struct WatchPositions {
-    /// A reset or a heartbeat.
+    /// A `reset` or `heartbeat` event, which tells the client its position.
     package struct Mark {
         package let isReset: Bool
         /// The event ID; `nil` if the position has not changed.
@@ -13,15 +13,15 @@ package struct WatchPositions {
         package let isBehind: Bool
     }
 
-    /// How early a heartbeat may be sent. The node reports once a second, so a heartbeat that is almost due would
-    /// otherwise be a second late.
+    /// How early a heartbeat may be sent. The node reports to a watch once a second, so a heartbeat that is almost due
+    /// would otherwise be a second late.
     private static let tolerance = Duration.milliseconds(400)
 
     private let heartbeat: Duration
     private var wasBehind: Bool = false
     private var nextHeartbeatAt = ContinuousClock.now
-    /// When the next ID is due. After a broken connection, the events that followed the last ID are repeated, so IDs
-    /// are sent often if they are short.
+    /// The earliest time at which changes cause another event ID to be sent. After a broken connection, the events that
+    /// followed the last ID are repeated, so IDs are sent more often the shorter they are.
     private var nextIDAt = ContinuousClock.now
     /// Whether changes were sent after the last ID.
     private var hasChanges: Bool = false

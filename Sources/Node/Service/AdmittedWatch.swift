@@ -2,7 +2,7 @@ internal import KVLimits
 package import KVNode
 package import KVSecurity
 
-/// A watch that `KeyService` has authorized and counted.
+/// A watch that `KeyService` has authorized, and that counts against the node's limit on watches.
 package struct AdmittedWatch: Sendable {
     private struct End: Error {}
 

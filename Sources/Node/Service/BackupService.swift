@@ -6,8 +6,9 @@ package import KVSecurity
 
 /// Checks permissions and limits for the requests of `kv snapshot`. Thread-safe.
 package final class BackupService: Sendable {
-    /// The allowed version floors. The maximum is far below the protocol's limit, so that elections and recoveries can
-    /// still raise the counter.
+    /// The allowed version floors. A floor is a lower bound for the first component of future versions, the ballot
+    /// counter. The maximum is far below the protocol's limit, so that elections and recoveries can still raise the
+    /// counter.
     package static let floors = 1...(1 << 61)
     /// The highest floor that needs no admin permission. Versions never decrease, so only an administrator may raise
     /// them to where a `Double` is about to lose precision.
@@ -53,7 +54,7 @@ package final class BackupService: Sendable {
     }
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
-        // A client must not be able to choose its own priority.
+        // A start cursor sets the priority of a scan, so only this service may create one, never the client.
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
         if request.cursor == nil {
             var start = request

@@ -13,14 +13,15 @@ package final class BatchRun: Sendable {
 
     package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
-    /// The maximum number of operations in flight, unless they are all stalled.
+    /// The maximum number of operations in flight. It is exceeded only if they are all stalled; see `stallTimeout`.
     static let window: Int = 64
     /// After this time without a result, another `window` of operations starts, so that an unavailable partition cannot
     /// hold up the other keys.
     private static let stallTimeout: Duration = .milliseconds(100)
 
     private struct State {
-        /// The operations that have not started and do not have to wait for another operation.
+        /// The indexes of the operations that are waiting for a place in the window, but not for an earlier operation
+        /// on the same key.
         var unstarted: ArraySlice<Int>
         var ready: [Int] = []
         var isSubmitting: Bool = false
@@ -54,7 +55,9 @@ package final class BatchRun: Sendable {
     /// Starts the operations.
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
-    ///   - onResult: set for a read-only token, whose share of the node is one window.
+    ///   - window: the maximum number of operations in flight.
+    ///   - onResult: called after each operation. Set only for a read-only token, whose batch never has more than one
+    ///     window of operations in flight.
     init(
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
         deadline: BatchDeadline, lease: MemoryLease, onResult: ReaderBatches.Release?
@@ -85,7 +88,8 @@ package final class BatchRun: Sendable {
         }
     }
 
-    /// Starts another window if `count` operations are still unfinished.
+    /// Starts another window of operations if the batch has stalled, that is, if the number of unfinished operations is
+    /// still `count`.
     /// - Returns: the number of unfinished operations; `nil` once all windows have started.
     private func widen(ifUnfinished count: Int) -> Int? {
         defer { submitReady() }

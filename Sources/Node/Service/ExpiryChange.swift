@@ -11,6 +11,7 @@ struct ExpiryChange {
     let expiresAt: UInt64
     let condition: Condition
 
+    /// Reads the key and writes it back with the new expiry, retrying if a concurrent write intervenes.
     /// - Parameter timeout: in milliseconds, for all attempts together.
     func run(timeout: Int, lease: MemoryLease) async -> OperationResult {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
@@ -18,7 +19,7 @@ struct ExpiryChange {
         repeat {
             defer { lease.settle(at: 0) }
             var result = await node.read(key, timeout: remaining()) { lease.admit($0) }
-            // Nothing has been written yet.
+            // Only the read has been attempted, so the change was certainly not applied.
             if case .unknown = result.outcome { result.outcome = .refused(.timeout) }
             guard case .value(let record) = result.outcome, let value = record.value else { return result }
             guard condition.holds(for: record.version) else {

@@ -8,7 +8,8 @@ internal import KVProtocols
 package struct KeyRange: Sendable {
     package static let all = KeyRange(before: nil, end: nil)
 
-    /// The greatest possible key below the start, because scans begin after a key.
+    /// The greatest possible key below the range's start, because a scan begins after a given key. `nil` if the range
+    /// has no lower bound.
     private let before: Key?
     private let end: Key?
 
@@ -28,7 +29,7 @@ package struct KeyRange: Sendable {
         self.init(before: try bound(start, "start").flatMap(Self.predecessor), end: try bound(end, "end"))
     }
 
-    /// The node's page for the request, without the keys outside the range.
+    /// Requests a page of keys from the node, and restricts it to the range.
     func page(for request: ListRequest, from node: any NodeService) async -> ListReply {
         var request: ListRequest = request
         if let before { request.after = max(request.after ?? before, before) }
@@ -42,7 +43,8 @@ package struct KeyRange: Sendable {
     private static func predecessor(of key: Key) -> Key? {
         var scalars: String.UnicodeScalarView = key.description.unicodeScalars
         let last: UInt32 = scalars.removeLast().value
-        // No key contains NUL, and the surrogates follow U+D7FF.
+        // A key cannot contain NUL, so a final U+0001 is dropped instead of decremented. Decrementing U+E000 gives a
+        // surrogate, so U+D7FF is used instead.
         guard last > 1 else { return scalars.isEmpty ? nil : Key(unchecked: Array(String(scalars).utf8)) }
         scalars.append(Unicode.Scalar(last - 1) ?? "\u{D7FF}")
         return Listing.last(in: Array(String(scalars).utf8))

@@ -5,11 +5,11 @@ package import KVProtocols
 public import KVSecurity
 internal import Synchronization
 
-/// A node's key operations, for front ends of any protocol. Thread-safe.
+/// A node's key operations, for front ends of any protocol, such as HTTP. Thread-safe.
 ///
-/// Every method that accesses keys takes the client's grant and checks permissions and limits itself. The node is
-/// private, so these checks cannot be bypassed. All listeners of a node share one service, so its limits apply to them
-/// together.
+/// Every method that accesses keys takes the client's grant (its permissions), and checks permissions and limits
+/// itself. The node is private, so these checks cannot be bypassed. All listeners of a node share one service, so the
+/// service's limits apply to all listeners together.
 ///
 /// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
 /// service reserves memory in the lease for the returned values, and the front end adds the cost of encoding them.
@@ -68,9 +68,11 @@ public final class KeyService: Sendable {
 
     // MARK: Single keys
 
-    /// Runs a get, put, delete or increment. It starts a task only if `keepsExpiry` is set.
+    /// Runs a get, put, delete or increment, and passes the result to `receiver`. No task is created unless
+    /// `keepsExpiry` is set.
     ///
-    /// Inlinable so that the receiver is stored in the one closure that the node needs, and is called directly.
+    /// This method is inlinable, so that the receiver is stored in the completion closure that the node needs anyway,
+    /// and is called directly.
     /// - Parameter keepsExpiry: whether a put keeps the expiry of the value that it replaces.
     @inlinable
     public func submit(
@@ -101,7 +103,7 @@ public final class KeyService: Sendable {
         return (lease.admit(result), lease)
     }
 
-    /// Like `submit`, for callers that can wait.
+    /// Runs an operation as `submit` does, and waits for its result.
     /// - Parameter allowsAnyExpiry: lifts the limit on a put's TTL, which Redis keys in a restore can exceed.
     /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
     package func execute(
@@ -168,8 +170,8 @@ public final class KeyService: Sendable {
         try rules.check(batch: operations, timeout: timeout, grant)
         // Reserve memory for the results first, because the results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
-        // If values can be very large, fewer operations are in flight. An unordered batch is treated like separate
-        // requests.
+        // If values can be very large, an ordered batch has fewer operations in flight. An unordered batch keeps the
+        // full window, because it is treated like separate requests.
         var window: Int = BatchRun.window
         if isOrdered {
             let longest: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
@@ -186,7 +188,8 @@ public final class KeyService: Sendable {
         }
     }
 
-    /// Puts, renews and deletes the keys of a session. The operations are independent and run concurrently.
+    /// Puts, renews and deletes the keys of a session: a set of keys that a client keeps alive with a common TTL. The
+    /// operations are independent and run concurrently.
     /// - Parameters:
     ///   - ttl: in seconds.
     ///   - timeout: in milliseconds, for all operations together.
@@ -210,7 +213,7 @@ public final class KeyService: Sendable {
         // Without a key there is no partition to submit the transaction to.
         guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
         var transaction = transaction
-        // Only `TransactionRun` knows whether the other nodes can parse a limit.
+        // `TransactionRun` sets the read limit, because only that type checks whether the other nodes can parse one.
         transaction.readLimit = nil
         TransactionRun(
             service: node, transaction: transaction, valueLimits: valueLimits, lease: lease,

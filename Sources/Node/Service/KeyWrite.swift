@@ -2,7 +2,8 @@ internal import KVNode
 internal import KVOperations
 internal import KVProtocols
 
-/// A write that takes more than one step, or is traced.
+/// Runs a single write that may need extra steps: a put that keeps the key's expiry, which is a read followed by a
+/// compare-and-swap, or a traced write, which reports when each replica stored it.
 struct KeyWrite {
     let service: any NodeService
     let operation: Operation

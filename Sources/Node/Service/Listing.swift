@@ -1,10 +1,13 @@
 package import KVNode
 package import KVProtocols
 
-/// One page of keys and groups, collected from one or more of the node's pages.
+/// One page of a listing as the client receives it, collected from one or more of the node's pages.
+///
+/// If the query has a delimiter, keys that are equal up to the first delimiter after the prefix are returned as one
+/// *group*, like a directory.
 package struct Listing: Sendable {
-    /// The maximum number of pages that one listing requests from the node. A listing with many groups or deleted keys
-    /// continues at `next`.
+    /// The maximum number of pages that one listing requests from the node. If groups or deleted keys use up all of
+    /// those pages, the client continues at `next`.
     private static let maximumRounds = 32
 
     package private(set) var entries: [ListReply.Entry] = []
@@ -21,7 +24,8 @@ package struct Listing: Sendable {
     private let preview: Int?
     private var after: Key?
     private var hasMore = true
-    /// Whether groups or deleted keys used up the node's last page, so that another page may add more entries.
+    /// Whether the node's most recent page may have left this listing short, because groups, deleted keys or truncated
+    /// values used it up. Another page may then add more entries.
     private var skipped = false
 
     init(_ query: ListingQuery, from node: any NodeService) async {
@@ -46,7 +50,8 @@ package struct Listing: Sendable {
     private mutating func add(_ page: ListReply) {
         incomplete.formUnion(page.incomplete)
         hasMore = page.reach != nil
-        // With a preview, the node's pages fill up with whole values, while this page holds only their first bytes.
+        // With a preview, a page from the node fills up with complete values, but this listing keeps only their first
+        // bytes and so still has space.
         skipped = page.entries.isEmpty || preview != nil
         for entry in page.entries {
             guard let group = group(of: entry.key) else {

@@ -4,8 +4,8 @@ internal import KVOperations
 internal import KVProtocols
 
 extension NodeService {
-    /// Reads a key. `keep` runs as soon as the value arrives and can drop it, so that values do not pile up while their
-    /// tasks wait to be resumed.
+    /// Reads a key, and returns the result of `keep`. That closure runs as soon as the value arrives and can drop the
+    /// value, so that values do not pile up while their tasks wait to be resumed.
     func read<Kept: Sendable>(_ key: Key, timeout: Int, keep: @escaping @Sendable (OperationResult) -> Kept) async
         -> Kept
     {

@@ -5,11 +5,12 @@ package import KVProtocols
 /// The pass that a prefix delete is in. On full disks, a partition may be impossible to list until keys are deleted, so
 /// the delete then makes two passes.
 package enum PrefixPass: UInt8, Sendable {
-    /// No page has been incomplete.
+    /// The normal, single pass: no page has lacked a partition so far.
     case only = 0
-    /// Deletes the keys that can be found, to free space.
+    /// The first of two passes, which deletes the keys that can be listed, to free space.
     case freeing = 1
-    /// Restarts before the first incomplete page, and requires complete pages.
+    /// The second of two passes, which restarts before the first page that lacked a partition, and requires complete
+    /// pages.
     case final = 2
 }
 
@@ -38,15 +39,18 @@ struct PrefixScan: Sendable {
     private let node: any NodeService
     private let prefix: [UInt8]
     private let range: KeyRange
-    /// The queue of all running scans. They share `concurrency`, so that together they leave most of `max_inflight` to
-    /// other clients.
+    /// The queue that admits all prefix scans. The running scans divide `concurrency` among themselves, so that
+    /// together they leave most of the `max_inflight` limit to other clients.
     private let scans: ReadQueue
-    /// No page starts after this time. It is early because clients give up on a read long before its timeout.
+    /// The time after which no page is requested. It is well before the deadline, because clients give up on a read
+    /// long before its timeout.
     private let pageCutoff: ContinuousClock.Instant
-    /// No delete starts after this time, because a delete that times out has an unknown outcome.
+    /// The time after which no delete starts. It is before the deadline, because a delete that times out has an unknown
+    /// outcome.
     private let deleteCutoff: ContinuousClock.Instant
     private let deadline: ContinuousClock.Instant
 
+    /// Creates a scan whose timeout starts now.
     /// - Parameter timeout: in milliseconds.
     init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scans: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
@@ -61,8 +65,8 @@ struct PrefixScan: Sendable {
 
     /// Counts or deletes the keys after `start`.
     /// - Returns: the progress, and the failure if a delete has an unknown outcome or a rejection prevented all
-    ///   progress. A rejection after some progress is left for the next request, so that an error never hides completed
-    ///   deletes.
+    ///   progress. A rejection after some progress is not reported, so that an error never hides completed deletes; the
+    ///   next request retries from there.
     func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
         PrefixProgress, failure: Outcome?
     ) {
@@ -125,8 +129,8 @@ struct PrefixScan: Sendable {
             "cannot find all keys with the prefix (unavailable partitions: \(page.incomplete.count)); \(advice)")
     }
 
-    /// Deletes the entries, advances the position up to the first key that may remain, and returns the most serious
-    /// failure.
+    /// Deletes the entries, advances `progress.after` over those before the first failed delete, and returns the most
+    /// serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
         let concurrency = max(1, Self.concurrency / max(1, scans.running))
         let outcomes = await withTaskGroup(of: (Int, Outcome).self) { group in

@@ -4,7 +4,8 @@ internal import KVSystem
 internal import Synchronization
 
 /// Limits the concurrency of reads whose size is unknown until they have been loaded. Further reads wait in arrival
-/// order, unless their token has used up its share. The server's connection limit bounds the number of waiting reads.
+/// order, but a read is passed over while its read-only token has used up its share of the slots (see `Shares`). The
+/// server's connection limit bounds the number of waiting reads.
 final class ReadQueue: Sendable {
     private struct Waiter {
         let ticket: UInt64

@@ -3,18 +3,19 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the operations that read-only tokens have in flight through batches. A few connections could otherwise use
-/// up the node's limit.
+/// Limits how many operations the batches of read-only tokens have in flight. A few connections could otherwise use up
+/// the node's limit on operations in flight.
 final class ReaderBatches: Sendable {
-    /// Releases the batch's share. Call it after each operation.
+    /// Releases the capacity that a batch was admitted with. Call it after each of the batch's operations.
     typealias Release = @Sendable (_ isLast: Bool) -> Void
 
     private let queue: ReadQueue = ReadQueue(concurrency: 16)
-    /// The operations in flight of short batches. Short batches are counted by operation, so that a few stalled
-    /// operations do not occupy a whole batch's slot.
+    /// The number of operations in flight, per token, in batches of at most `BatchRun.window` operations. These short
+    /// batches are counted by operation, so that a few stalled operations do not occupy a whole slot of `queue`.
     private let operations: Mutex<Shares> = Mutex(Shares(limit: 1_024))
 
-    /// Calls `start` when the batch may start, usually before this returns.
+    /// Calls `start` when a batch of `count` operations may start, usually before this method returns. `start` receives
+    /// a `nil` release closure if the batch is not subject to the limit.
     func admit(_ count: Int, as grant: Grant, start: @escaping @Sendable (Result<Release?, ServiceError>) -> Void) {
         guard let reader = grant.reader, count > 0 else { return start(.success(nil)) }
         let isCounted: Bool = operations.locked { shares in

@@ -7,8 +7,8 @@ internal import KVSecurity
 final class RequestRules: Sendable {
     /// How far the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockTolerance: UInt64 = 3_600_000
-    /// The longest TTL of a probe's key, in milliseconds. Backups omit the keys of probes, so no long-lived data may be
-    /// stored under their prefix.
+    /// The maximum TTL of a key that `kv status --probe` writes, in milliseconds. Backups omit those keys, so no
+    /// long-lived data may be stored under their prefix.
     private static let maximumProbeTTLMilliseconds: UInt64 = 200_000
     private static let reservedPrefix = ServiceError(
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
@@ -169,8 +169,8 @@ final class RequestRules: Sendable {
     }
 
     private func requireOneSlot(_ keys: [Key]) throws(ServiceError) {
-        // With several partitions, even keys that share a partition by chance are rejected. Otherwise applications
-        // would fail at random.
+        // With several partitions, keys in different slots are rejected even if they share a partition by chance.
+        // Otherwise applications would fail at random.
         guard !node.hasOnePartition else { return }
         guard let first = keys.first, let other = keys.first(where: { Slot(of: $0) != Slot(of: first) }) else { return }
         throw ServiceError(

@@ -1,7 +1,8 @@
 internal import KVLimits
 internal import KVProtocols
 
-/// A request that the service rejected without applying any of it. Failures after submission are `Outcome`s instead.
+/// The reason why `KeyService` rejected a request without applying any of it. A failure after an operation was
+/// submitted to the node is an `Outcome` instead.
 public struct ServiceError: Error, Hashable, Sendable {
     /// The raw values are the stable error codes that clients see.
     package enum Code: String, Sendable {
@@ -32,7 +33,7 @@ public struct ServiceError: Error, Hashable, Sendable {
         self.message = message
     }
 
-    /// A failed read of the node's own replica.
+    /// Creates the error for a failed read of this node's own replica.
     init(_ error: StorageError, node: String) {
         switch error.code {
         case .invalid: self.init(.notAMember, "\(node) has no replica of the key's partition")

@@ -1,17 +1,18 @@
-/// The fixed limits that `KeyService` enforces. Parsers may also apply them, to stop early and report a position.
+/// The fixed limits that `KeyService` enforces. Request parsers may also apply them, to stop early and report where in
+/// the input a limit was exceeded.
 package enum ServiceLimits {
     /// A request's default timeout, in milliseconds.
     package static let defaultTimeout = 5_000
     package static let timeouts = 1...60_000
-    /// The longest TTL in seconds: 100 years.
+    /// The maximum TTL in seconds: 100 years.
     package static let maximumTTL = 3_153_600_000.0
 
     package static let batchOperations = 1_000
-    /// The largest value of a session's key. It is limited because each renewal rewrites the value.
+    /// The maximum size of the value of a session's key. It is limited because each renewal rewrites the value.
     package static let sessionValueBytes: Int = 64 << 10
     /// The allowed TTLs of a session, in seconds.
     package static let sessionTTLs: ClosedRange<Double> = 1...maximumTTL
-    /// The interval of a watch's heartbeats, in seconds.
+    /// The allowed intervals between a watch's heartbeats, in seconds.
     package static let heartbeats: ClosedRange<Int> = 1...60
     /// The maximum length of a transaction's list of comparisons, and of each branch.
     package static let transactionOperations = 128

@@ -2,7 +2,8 @@ package import KVNode
 package import KVOperations
 package import KVProtocols
 
-/// One operation of a session. A renewal or delete applies only to the record that its receipt identifies.
+/// One operation of a session, which is a set of keys that a client keeps alive by renewing their TTL. A renewal or
+/// delete applies only to the record that its receipt identifies.
 package enum SessionOperation: Sendable {
     case put(Key, value: [UInt8])
     case renew(Key, SessionReceipt)
@@ -14,7 +15,8 @@ package enum SessionOperation: Sendable {
         }
     }
 
-    /// An ordinary write with the same permissions, limits and errors.
+    /// An ordinary put that stands in for this operation when permissions and limits are checked and errors are
+    /// reported.
     package var asWrite: Operation {
         guard case .put(_, let value) = self else { return .put(key, value: [], expiresAt: 0, .none) }
         return .put(key, value: value, expiresAt: 0, .none)
@@ -25,8 +27,8 @@ package enum SessionResult: Sendable {
     /// The put or renewal is durable.
     case held(SessionReceipt)
     case deleted
-    /// Nothing was written, because the client's receipt is outdated. If the client has a renewal with an unknown
-    /// outcome, the payload is that renewal's receipt.
+    /// Nothing was written, because the client's receipt is outdated. The payload is the receipt of the stored record.
+    /// If an earlier renewal by the client had an unknown outcome, this is that renewal's receipt.
     case outdated(SessionReceipt)
     /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
     case failed(OperationResult)

@@ -1,11 +1,13 @@
 internal import KVProtocols
 
-/// Identifies the record that a session last wrote, so that the server needs no session state.
+/// Identifies the record that a client's session last wrote to a key. The client presents the receipt to renew or
+/// delete the key, so the server needs no session state.
 ///
-/// It holds the expiry and a hash of the value. A version would not work: a failover can change it, and a client that
-/// misses a response could not distinguish its own renewal from another writer's put.
+/// The receipt holds the expiry and a hash of the value. The key's version would not work as a receipt: a failover can
+/// change it, and a client that misses a response could not distinguish its own renewal from another writer's put.
 package struct SessionReceipt: Hashable, Sendable, LosslessStringConvertible {
-    /// Renewals add multiples of this many milliseconds to the expiry, which makes them recognizable.
+    /// Renewals extend the expiry by a multiple of this many milliseconds, so that a renewal can be distinguished from
+    /// another writer's put.
     private static let step: UInt64 = 500
 
     /// The record's expiry time, in milliseconds since 1970.

@@ -7,7 +7,8 @@ internal import KVProtocols
 struct SessionRun: Sendable {
     /// The number of operations that start together.
     private static let window: Int = 128
-    /// Another window starts at this interval, so that an unavailable partition cannot hold up the other keys.
+    /// The interval at which another `window` of operations starts, so that an unavailable partition cannot hold up the
+    /// other keys.
     private static let windowInterval: Duration = .milliseconds(50)
 
     let node: any NodeService
@@ -76,7 +77,7 @@ struct SessionRun: Sendable {
             else { return lease.admit(result) }
             return OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader)
         }
-        // Nothing has been written yet.
+        // Only the read has been attempted, so the operation was certainly not applied.
         if case .unknown = result.outcome { return timeout }
         guard case .value(let record) = result.outcome, let value = record.value else { return .failed(result) }
         let found = SessionReceipt(value: value, expiresAt: record.expiresAt)

@@ -3,12 +3,12 @@ internal import KVNode
 internal import KVOperations
 internal import KVProtocols
 
-/// Submits a transaction so that its response fits the server's response budget.
+/// Submits a transaction in such a way that the values it returns fit the server's memory budget for responses.
 ///
 /// A response cannot be rejected once its writes are committed, and reserving the worst case for every transaction
-/// would allow only a few at a time. So a transaction that both reads and writes starts with a small read limit. If it
-/// exceeds the limit, the leader rejects it without applying anything, and the transaction is resubmitted with a larger
-/// limit and reservation.
+/// would allow only a few at a time. So a transaction that both reads and writes starts with a small limit on the bytes
+/// that it may read. If it exceeds the limit, the leader rejects it without applying anything, and the transaction is
+/// resubmitted with a larger limit and reservation.
 struct TransactionRun: Sendable {
     private static let readLimits: [UInt32] = [8 << 10, 128 << 10, 1 << 20]
 
@@ -20,6 +20,7 @@ struct TransactionRun: Sendable {
     let expansion: Int
     let completion: @Sendable (Outcome) -> Void
 
+    /// Submits the transaction. `completion` receives the outcome.
     /// - Parameter timeout: in milliseconds, for all attempts together.
     func start(timeout: Int) {
         let operation = Operation.transaction(transaction)
@@ -28,7 +29,8 @@ struct TransactionRun: Sendable {
             if service.level >= ClusterLevel.transactionLimits {
                 return attempt(Self.readLimits[...], timeout: timeout)
             }
-            // Older nodes cannot parse a limit, so the response is only counted once it has arrived.
+            // Older nodes cannot parse a read limit, so nothing is reserved in advance, and the response counts against
+            // the budget only once it has arrived.
             if !lease.hasSpace() { return completion(.refused(.overloaded)) }
         }
         service.submit(operation, timeoutMilliseconds: timeout) { result in

@@ -1,11 +1,12 @@
 package import KVDocuments
 import KVProtocols
 
-/// Builds every step that `kv status`, `kv recover` and the console recommend in an incident. Other messages only refer
-/// to these steps.
+/// Builds the steps (instructions for the operator, with commands) that `kv status`, `kv recover` and the console
+/// recommend in an incident. All such steps are defined here; other messages only refer to them.
 ///
-/// A step that brings a node back never creates a cluster, and never lets a dropped node serve its old data. The tests
-/// in Tests/System/Operator generate incidents, and repair them by following these steps.
+/// A step that brings a node back never creates a cluster, and never lets a dropped node (one that a recovery continued
+/// without) serve its old data. The tests in Tests/System/Operator generate incidents, and repair them by following
+/// these steps.
 package struct Advice {
     typealias Command = AdviceDocument.Command
 
@@ -24,14 +25,16 @@ package struct Advice {
     func restart(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
         let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
-        // Without a controller, a wiped node counts as down even if its network works. A later step covers such a node.
+        // While the cluster has no controller, a wiped node counts as down even if its network works. A later step
+        // covers such a node, so this step excludes it.
         let runs: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
         guard !view.isJoined(node) else {
             let text =
                 "To bring back \(name), repair its network if it \(runs). If it is stopped and has its data, \(usually)"
             return [AdviceDocument(when: .hasDirectory, [name], text, start(node))]
         }
-        // Only the first node creates a cluster, but it does so as soon as the other configured nodes send heartbeats.
+        // Only the first configured node creates a cluster, but it does so as soon as the other configured nodes send
+        // heartbeats. Restarting any of them without its data could therefore help to create a cluster.
         let mayHelpCreate: Bool =
             map.system != nil && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.isJoined))
         let text: String =
@@ -41,19 +44,20 @@ package struct Advice {
         return [AdviceDocument(when: .canReturn, [name], text, (mayHelpCreate ? [rejoin(node)] : []) + start(node))]
     }
 
-    /// The steps for a joined member that has lost its data directory.
+    /// The step for a member that was added with `kv node --join` and has lost its data directory.
     func reinvite(_ node: NodeInfo) -> AdviceDocument {
         AdviceDocument(
             when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again",
             invitation(node))
     }
 
-    /// The steps for a node whose data directory, if it still has one, must never serve again.
+    /// The step for a node whose data directory, if it still has one, must never serve again.
     func replace(_ node: NodeInfo) -> AdviceDocument {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
             + "Its data is moved aside, not deleted" + Self.requiredRelease(on: node)
-        // The operator may have read this advice from the control port of the node that they must now stop.
+        // The commands name other nodes in `--url`, because the operator may have read this advice from the control
+        // port of the node that they must now stop.
         let target: [String] = view.settings.mode == .separate ? [] : ["--url", urls(besides: node)]
         let commands: [Command] =
             view.isJoined(node) ? invitation(node, target: target) : [rejoin(node, asNew: true)] + start(node)
@@ -105,6 +109,7 @@ package struct Advice {
 
     // MARK: The cluster
 
+    /// The step to plan a recovery with `kv recover`.
     /// - Parameter names: the nodes whose return would make a recovery unnecessary.
     static func plan(without names: [String]) -> AdviceDocument {
         guard !names.isEmpty else {
@@ -127,7 +132,8 @@ package struct Advice {
             [command(["snapshot", "restore", "--partitions", Wording.ranges(lost, separator: ","), "FILE"])])
     }
 
-    /// The step for nodes that a recovery has dropped: their cluster continues on other nodes, including `witness`.
+    /// The step for nodes that a recovery has dropped. Their cluster continues on other nodes, including `witness`, the
+    /// member that reported the recovery to them.
     func follow(_ witness: NodeInfo) -> AdviceDocument {
         let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map { Self.status(at: $0, view.settings) }
         return AdviceDocument(
@@ -162,7 +168,12 @@ package struct Advice {
         ]
     }
 
-    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
+    /// The steps for a process that has no cluster map, and so cannot tell whether the cluster is new or already
+    /// exists.
+    /// - Parameters:
+    ///   - awaited: the configured nodes that have not joined yet.
+    ///   - mayCreate: whether to include the step for a new cluster.
+    ///   - member: the control address of a node that has a map, if one is known and can be trusted.
     package static func withoutMap(
         _ settings: ControllerSettings, awaited: [String], mayCreate: Bool, member: String? = nil
     ) -> [AdviceDocument] {
@@ -182,7 +193,8 @@ package struct Advice {
         return [new, existing]
     }
 
-    /// The step for a wiped node that is contacted only by the joined node `name`.
+    /// The step for a wiped node that is contacted only by the node `name`, which was added with `kv node --join`. The
+    /// operator confirms that `name` is a member.
     package static func trust(_ name: String, at address: String, _ settings: ControllerSettings) -> AdviceDocument {
         AdviceDocument(
             when: .isMember, [name], "If kv nodes against another node lists \(name), let this node join through it",
@@ -191,8 +203,8 @@ package struct Advice {
 
     // MARK: Formatting
 
-    /// A sentence that names the required release, if the node has no `launch` information; otherwise empty. Earlier
-    /// releases lack `kv rejoin`, and cannot join with a second invitation.
+    /// A sentence that names the required release, if the node has no `launch` information and so may run a release
+    /// before 0.5.0; otherwise empty. Those releases lack `kv rejoin`, and cannot join with a second invitation.
     private static func requiredRelease(on node: NodeInfo) -> String {
         node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
     }

@@ -1,7 +1,8 @@
 package import KVDocuments
 import KVProtocols
 
-/// Describes the data loss of a recovery, and selects the steps before and after it.
+/// Describes the data loss of a planned recovery, and selects the steps that the operator must take before and after
+/// it.
 package struct PlanAdvice {
     private let plan: RecoveryDocument
     private let request: RecoveryRequest
@@ -24,11 +25,11 @@ package struct PlanAdvice {
         }
     }
 
-    /// The nodes to stop that are no longer in the map, and are listed by ID, as in `node 3`. A node name never
-    /// contains a space.
+    /// Those of the plan's nodes to stop that are no longer in the cluster map. They are listed by ID, as in `node 3`,
+    /// and are recognized by the space, which a node name never contains.
     private var unnamedNodes: [String] { plan.nodesToStop.filter { $0.contains(" ") } }
 
-    /// Explains the nodes to stop that have no name, if there are any.
+    /// A note that explains `unnamedNodes` to the operator; `nil` if there are none.
     package var noteOnUnnamedNodes: String? {
         guard !unnamedNodes.isEmpty else { return nil }
         return

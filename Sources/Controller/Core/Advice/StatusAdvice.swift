@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Selects the steps for `GET /health`.
+/// Selects the steps that `GET /health` recommends to the operator.
 struct StatusAdvice {
     /// The maximum number of nodes for which steps are shown. Steps for further nodes appear as the first nodes return.
     private static let maximumNodes = 8
@@ -13,7 +13,8 @@ struct StatusAdvice {
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmedNodes: [String]
-    /// See `ForeignProcesses.divergedNames`.
+    /// The nodes that have continued the cluster apart from this controller after a recovery. See
+    /// `ForeignProcesses.divergedNames`.
     let diverged: [String]
 
     func steps() -> [AdviceDocument] {
@@ -23,14 +24,15 @@ struct StatusAdvice {
         if !view.leftBehind.isEmpty { return leftBehind(advice) }
         let down: [NodeRecord] = view.orderedMembers.filter { !view.detector.isLive($0.id) && !$0.isRemoving }
         let dropped: [NodeInfo] = Array((map.dropped ?? []).prefix(Self.maximumNodes))
-        // An outdated map would name the wrong nodes. The recovery plan names the nodes that it needs.
+        // Steps based on an outdated map would name the wrong nodes, so only a recovery plan is recommended. That plan
+        // names the nodes that it needs.
         if isStateOutdated { return [Advice.plan(without: [])] }
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { bringBack($0, advice) }
         // Only a controller can admit a new member.
         if hasController { steps += dropped.map(advice.replace) }
         if !diverged.isEmpty { steps.append(advice.choose(over: diverged)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
-            // Nodes that run, but with failing disks or links, need a repair and not a recovery.
+            // Nodes that are running, but have failing disks or network links, need a repair and not a recovery.
             let lacksController: Bool = StandbyReport(view)?.needsRepair == false
             let needsRecovery: Bool = lacksController || !down.isEmpty || hasLostMember(map)
             return steps + (needsRecovery ? [Advice.plan(without: down.map(\.name))] : [])

@@ -1,13 +1,15 @@
 import KVPlacement
 import KVProtocols
 
-/// Detects that heartbeats do not reach the active controller although its peer links work, and picks a successor.
+/// Detects that the active controller's control port, which receives heartbeats, is unreachable although its node's
+/// links to the peers work. The monitor then picks another node to take over the controller.
 ///
-/// If most connected peers are silent, this node's control port is the likely cause. Times are in milliseconds.
+/// If most connected peers send no heartbeats, this node's control port is the likely cause. Times are in milliseconds.
 struct ControlPortMonitor {
     private static let retryInterval = 1_000
-    /// The delay before this node transfers leadership again in a later term, in units of `fail_after_ms`. If all
-    /// control ports are blocked, the controller tries each port at this interval.
+    /// How long this node waits, as a multiple of `fail_after_ms`, before it transfers leadership again if it becomes
+    /// the active controller once more. If all control ports are blocked, the controller tries each port at this
+    /// interval.
     private static let cooldown = 20
 
     /// The observations since this node became the active controller.
@@ -35,8 +37,8 @@ struct ControlPortMonitor {
         tenure.exempt.remove(node)
     }
 
-    /// Updates how long each connected peer has been silent. Call it on every tick of the active controller, before
-    /// failure detection.
+    /// Updates how long each connected peer has sent no heartbeat. Call this on every tick of the active controller,
+    /// before failure detection.
     mutating func step(connected: Set<NodeID>, limits: FailureDetector.Limits, now: Int) {
         let gap = now - (tenure.steppedAt ?? now)
         let elapsed = gap > limits.stall ? 0 : gap
@@ -55,8 +57,9 @@ struct ControlPortMonitor {
         tenure.blocked = majority(silentFor: limits.failAfter)
     }
 
-    /// Returns the replica to transfer leadership to, if a transfer is due. Leadership goes around a ring, so that two
-    /// blocked nodes do not pass it back and forth. A retry skips the candidate that did not take over.
+    /// Returns the replica of the system partition that should take over its leadership; `nil` if no transfer is needed
+    /// now. Successors are chosen in circular order of node IDs, so that two blocked nodes do not pass leadership back
+    /// and forth. A retry skips the candidate that did not take over.
     mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
         guard !blocked.isEmpty, now >= cooldownEnd else { return nil }
         if let requestedAt = tenure.requestedAt, now < requestedAt + Self.retryInterval { return nil }
@@ -68,7 +71,7 @@ struct ControlPortMonitor {
         return ring[(tenure.attempts - 1) % ring.count]
     }
 
-    /// Discards the observations, but keeps the cooldown. Call it while another node is the leader.
+    /// Discards the observations, but keeps the cooldown. Call this while another node leads the system partition.
     mutating func endTenure() {
         cooldownEnd = tenure.cooldownEnd ?? cooldownEnd
         tenure = Tenure()

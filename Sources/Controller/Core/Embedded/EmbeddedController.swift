@@ -4,10 +4,11 @@ import KVSystem
 package import Logging
 import Synchronization
 
-/// The controller inside a node. It is active while the node leads the system partition.
+/// The controller inside a node. It is active while the node leads the system partition, the replicated partition that
+/// stores the controller's state.
 ///
-/// It blocks its own queue while a write commits, because an `await` would let other calls see a state that is about to
-/// change.
+/// The actor blocks its own queue while a write commits, because an `await` would let other calls see a state that is
+/// about to change.
 package actor EmbeddedController {
     nonisolated package let standby: StandbyController
     private let core: EmbeddedCore
@@ -18,6 +19,7 @@ package actor EmbeddedController {
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
+    /// Creates the controller for the node `name`. Call `run` to start it.
     /// - Parameters:
     ///   - mayCreateCluster: whether this node creates the cluster if none of the configured nodes belongs to one.
     ///   - transfer: makes the node transfer leadership of the system partition to the given replica.
@@ -47,7 +49,7 @@ package actor EmbeddedController {
         }
     }
 
-    /// Saves the newest events. Call it before the node transfers its leadership.
+    /// Saves the newest events. Call this before the node transfers its leadership of the system partition.
     package func flush() { core.active()?.flush() }
 
     /// The controller, if it is active on this node. Use the result for a single request, and not for heartbeats, ticks
@@ -62,13 +64,15 @@ package actor EmbeddedController {
         isLeading.load(ordering: .relaxed) && !executor.isStalled && system.status.term != nil
     }
 
-    /// See `Heartbeat.hasDetectedCluster`.
+    /// Whether a node of an existing cluster has recently sent a heartbeat here. See `Heartbeat.hasDetectedCluster`.
     package var hasDetectedCluster: Bool { core.hasDetectedCluster }
 
-    /// See `Heartbeat.dropClaimants`. Every heartbeat needs this value, so it does not wait for the controller's queue.
+    /// The names of untrusted nodes that claim that a recovery has dropped this node, for `Heartbeat.dropClaimants`.
+    /// Every heartbeat needs this value, so reading it does not wait for the controller's queue.
     nonisolated package var dropClaimants: [String] { claimants.locked { $0 } }
 
-    /// - Parameter member: see `Advice.withoutMap`.
+    /// The status to show while this node has no cluster map.
+    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
     package func foundingStatus(member: String?) -> FoundingStatus { core.foundingStatus(member: member) }
 
     /// Allows this process to create the cluster even if `allow_bootstrap` is false.

@@ -3,8 +3,11 @@ import KVPlacement
 package import KVProtocols
 package import Logging
 
-/// Decides which `ControllerCore`, if any, runs in a node. Like `ControllerCore`, it is synchronous and deterministic,
-/// so that the cluster simulation can run it. `EmbeddedController` documents the operations.
+/// Decides which `ControllerCore`, if any, runs in a node: the active controller while the node leads the system
+/// partition (which stores the controller's state), or a temporary core that creates or recovers the cluster.
+///
+/// Like `ControllerCore`, this class is synchronous and deterministic, so that the cluster simulation can run it.
+/// `EmbeddedController` documents the operations.
 package final class EmbeddedCore {
     private enum Role {
         case idle
@@ -14,8 +17,9 @@ package final class EmbeddedCore {
         case leading(ControllerCore, SystemPersistence)
     }
 
-    /// The backoff after a takeover that blocked for at least this long and then failed. Without a backoff, each
-    /// waiting call would retry the takeover, and calls would queue up without bound.
+    /// If an attempt to become the active controller blocks for at least this long and then fails, the next attempt
+    /// waits this long too. Without that backoff, each waiting call would retry the takeover, and calls would queue up
+    /// without bound.
     private static let takeoverBackoffMilliseconds: Int = 1_000
 
     private let name: String
@@ -28,10 +32,11 @@ package final class EmbeddedCore {
     private var role = Role.idle
     private var founding: Founding
     private var portMonitor = ControlPortMonitor()
-    /// The core that is running a recovery. It takes precedence over `role`, because the recovery's fence ends all
-    /// leadership.
+    /// The core that is running a recovery. It takes precedence over `role`, because a recovery fences the nodes, which
+    /// ends all leadership.
     private var recovering: ControllerCore?
-    /// The map that results from creating or recovering the cluster. It is kept until this node has saved it.
+    /// The map that results from creating or recovering the cluster, with the controller's initial state (`Seed`). It
+    /// is kept until this node has saved it.
     private var seedMap: ClusterMap?
     /// The cluster ID in each peer's heartbeats, by node name. It lets a node without data recover the cluster of its
     /// peers.
@@ -57,7 +62,8 @@ package final class EmbeddedCore {
         nextWaitingNotice = clock.monotonic() + 3_000
     }
 
-    /// The core, while this node leads the system partition and has its current state.
+    /// Updates `role`, and returns the active core if this node leads the system partition and has that partition's
+    /// current state. May block while it loads or confirms the state.
     package func active() -> ControllerCore? {
         let status = system.status
         if let map = status.map {
@@ -78,12 +84,13 @@ package final class EmbeddedCore {
     /// Whether a controller was running after the last call of `active`. Unlike `active`, this never blocks.
     var isLeading: Bool { if case .leading = role { true } else { false } }
 
-    /// See `Heartbeat.hasDetectedCluster`.
+    /// Whether a node of an existing cluster has recently sent a heartbeat here. See `Heartbeat.hasDetectedCluster`.
     package var hasDetectedCluster: Bool { founding.hasDetectedCluster(now: clock.monotonic()) }
-    /// See `Heartbeat.dropClaimants`.
+    /// The names of untrusted nodes that claim that a recovery has dropped this node, for `Heartbeat.dropClaimants`.
     package var dropClaimants: [String] { claimants.names(now: clock.monotonic()) }
 
-    /// - Parameter member: see `Advice.withoutMap`.
+    /// The status to show while this node has no cluster map.
+    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
     func foundingStatus(member: String?) -> FoundingStatus {
         let now: Int = clock.monotonic()
         return FoundingStatus(
@@ -139,28 +146,29 @@ package final class EmbeddedCore {
         }
         if let core = active() { return try handle(heartbeat, by: core) }
         let status = system.status
-        // A node that is still connected has not changed its address, so a different address would belong to a copy of
-        // the node.
+        // The address is recorded only if the sender is not connected. A node that is still connected has not changed
+        // its address, so a different address would belong to a copy of the node.
         if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
             system.recordPeerAddress(heartbeat)
         }
-        // The founder, the node that creates the cluster, shares the first map only after saving it. If the founder
-        // lost a shared map in a crash, it could not make the nodes without that map wait for it.
+        // The founder, the node that creates the cluster, shares the first map with other nodes only after saving it.
+        // Otherwise a crash could make the founder lose a map that some nodes already have, and it could not make the
+        // remaining nodes wait for that map.
         let isPrivate = founding.isPossible && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
         guard founding.isPossible else { throw .notActive }
         return seedMap == nil ? try createCluster(with: heartbeat) : MapRelay.hold(heartbeat)
     }
 
-    /// Returns whether the sender has dropped this node in a recovery, and if so, records that. No controller on this
-    /// node may send a verdict to such a sender.
+    /// Returns whether the heartbeat reports that a recovery has dropped this node, and if so, records that report. No
+    /// controller on this node may accept or reject the sender of such a heartbeat.
     private func reportsDrop(_ heartbeat: Heartbeat) -> Bool {
         let status: SystemStatus = system.status
         guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
             heartbeat.dropped?.contains(me) == true
         else { return false }
-        // A member that had dropped this node would reject links to it. If the member is still connected, the sender
-        // may therefore be a copy of that member.
+        // A member that had dropped this node would reject links to this node. If the member is still connected, the
+        // sender may therefore be a copy of that member, and its claim is not trusted.
         if map.isWitness(heartbeat), !status.connected.contains(heartbeat.node) {
             system.recordDrop(of: me, by: heartbeat.node)
         } else {
@@ -192,10 +200,12 @@ package final class EmbeddedCore {
     }
 
     private func handle(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
-        // A newer map should raise an alarm only if no other controller has taken over.
+        // A heartbeat with a newer map than the core's should raise an alarm only if no other controller has taken
+        // over, so confirm that first.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
         var reply = try deliver(heartbeat, to: core)
-        // Any other verdict makes a node stop voting or discard its data, so it must not come from a stale state.
+        // Any verdict other than `.welcome` makes a node stop voting or discard its data, so it must not come from a
+        // stale state.
         guard reply.verdict == .welcome || confirm(), case .leading(_, let persistence) = role else { throw .notActive }
         reply.ballot = persistence.term.ballot
         return reply
@@ -225,7 +235,7 @@ package final class EmbeddedCore {
             if clock.monotonic() - begunAt >= Self.takeoverBackoffMilliseconds {
                 nextTakeover = clock.monotonic() + Self.takeoverBackoffMilliseconds
             }
-            // Losing an election is routine.
+            // A revocation only means that this node lost an election, which is routine and not logged.
             if persistence.revocation == nil { report(error) }
             return nil
         }
@@ -279,7 +289,7 @@ package final class EmbeddedCore {
         recovering = core
     }
 
-    /// - Returns: `nil` while the recovery waits for nodes.
+    /// Advances the recovery, and returns its result; `nil` while the recovery is waiting for nodes.
     package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
         guard let core = recovering.take() else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard let document = try core.pollRecovery() else {
@@ -296,8 +306,9 @@ package final class EmbeddedCore {
         return document
     }
 
-    /// Throws if the plan lacks a peer that is connected to this node, because a plan must not count the data of a
-    /// running peer as lost. A connected peer that sends no heartbeats here has probably found a controller.
+    /// Throws if a peer that is connected to this node did not respond to the recovery, because a plan must not count
+    /// the data of a running peer as lost. A connected peer that sends no heartbeats here has probably found a
+    /// controller.
     private func requireCompleteView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
         let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }
@@ -312,7 +323,7 @@ package final class EmbeddedCore {
 
     package func cancelRecovery() { recovering.take()?.cancelRecovery() }
 
-    /// Creates a core that can commit only a recovery.
+    /// Creates a temporary core for a cluster that has no active controller. That core can commit only a recovery.
     private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
         let names: [String] = request.included + settings.nodes + peerClusterIDs.keys.sorted()
         let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peerClusterIDs[$0] }

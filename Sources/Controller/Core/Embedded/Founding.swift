@@ -1,9 +1,10 @@
 package import KVDocuments
 import KVProtocols
 
-/// The status that a node without a map shows instead of the cluster's status.
+/// The status that a node shows while it has no cluster map, instead of the cluster's status.
 package struct FoundingStatus: Sendable {
-    /// Why the node will not become part of a new cluster, even if all configured nodes are running.
+    /// The reason why the node will not become part of a new cluster even if all configured nodes are running; `nil` if
+    /// there is none.
     package let obstacle: String?
     /// The configured nodes that this node is waiting for.
     package let awaited: [String]
@@ -13,7 +14,7 @@ package struct FoundingStatus: Sendable {
 /// The response of the first node to `kv bootstrap`.
 package struct BootstrapProgress: Sendable {
     package let wasAllowed: Bool
-    /// Why there is no cluster yet.
+    /// The reason why there is no cluster yet.
     package let obstacle: String
 }
 
@@ -21,7 +22,8 @@ package struct BootstrapProgress: Sendable {
 ///
 /// The founder waits for every configured node. A majority is not enough: the founder may have been wiped, and the
 /// nodes that hold the existing cluster may be the ones that are down. A cluster that has grown through joins can
-/// outlive all configured nodes, so the founder then also waits for heartbeats from such a cluster.
+/// outlive all configured nodes. Once those are present, the founder therefore waits a little longer for heartbeats
+/// from such a cluster.
 struct Founding {
     private var missing: [String]
     private var isCandidate: Bool
@@ -31,8 +33,7 @@ struct Founding {
     /// for its controller to time out and restart.
     private let discoveryMilliseconds: Int
     private var earliestCreation: Int = 0
-    /// `member` is the last node of an existing cluster that sent a heartbeat here. `witness` is the last node that
-    /// reported receiving such a heartbeat.
+    /// The last node of an existing cluster that sent a heartbeat here, and when.
     private var member: (name: String, at: Int)?
     private var witness: (name: String, at: Int)?
 
@@ -64,11 +65,11 @@ struct Founding {
 
     func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliestCreation }
 
-    /// Whether a node of an existing cluster has recently sent a heartbeat here. That cluster may reach only this node,
-    /// which must then notify the founder.
+    /// Whether a node of an existing cluster has recently sent a heartbeat here. This node may be the only one that the
+    /// cluster reaches, so it must then notify the founder.
     func hasDetectedCluster(now: Int) -> Bool { member.map { now < $0.at + discoveryMilliseconds } ?? false }
 
-    /// Why no cluster is created even if all configured nodes are running.
+    /// The reason why no cluster is created even if all configured nodes are running; `nil` if there is none.
     func obstacle(now: Int) -> String? {
         let fix: String = "so no new cluster is created"
         if let member { return "It has received heartbeats from \(member.name) of an existing cluster, \(fix)" }
@@ -91,8 +92,8 @@ struct Founding {
             member = (heartbeat.name, now)
             end()
         }
-        // A report from another node only postpones cluster creation, because the reported cluster may be just a first
-        // map that the founder has lost in a crash.
+        // A report from another node only postpones cluster creation. The reported cluster may be nothing more than a
+        // first map that the founder created and then lost in a crash.
         if heartbeat.hasDetectedCluster == true, isCandidate {
             (witness, earliestCreation) = ((heartbeat.name, now), now + discoveryMilliseconds)
         }

@@ -2,9 +2,10 @@ import FoundationEssentials
 import KVDocuments
 import KVProtocols
 
-/// The initial content of a system partition. It is carried in the map that creates the partition. That map comes from
-/// cluster creation, a retiring controller or a recovery. Once any node has the map, the process that produced it is no
-/// longer needed.
+/// The initial content of a system partition, the replicated partition that stores an embedded controller's state.
+///
+/// The seed is carried in the cluster map that creates the partition. That map comes from cluster creation, a retiring
+/// controller or a recovery. Once any node has the map, the process that produced the map is no longer needed.
 struct Seed: Codable {
     private static let maximumEvents = 200
 

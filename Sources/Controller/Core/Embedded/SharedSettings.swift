@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// The settings that an embedded controller keeps in its state. Otherwise each failover would apply the configuration
-/// file of another node.
+/// The settings that an embedded controller keeps in its replicated state. If they were not stored, each failover would
+/// apply the configuration file of another node.
 struct SharedSettings: Hashable, Sendable, Codable {
     private let policy: ReplicationPolicy
     private var nodes: [String]
@@ -10,7 +10,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
     private let replaceAfter: Int
     private let movesInFlight: Int
     private let movesPerNode: Int
-    /// `nil` while the setting is off, so that the encoding and the checksum equal those of older releases.
+    /// `true` if zone isolation is on. Otherwise `nil` instead of `false`, so that the encoding and the checksum equal
+    /// those of older releases.
     private let isolatesZones: Bool?
 
     init(_ settings: ControllerSettings) {
@@ -54,11 +55,12 @@ struct SharedSettings: Hashable, Sendable, Codable {
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
-    /// Whether the settings in a node's configuration file differ from `self`. The comparison of the node lists ignores
-    /// invited, admitted and removed nodes.
+    /// Whether the settings in the configuration file of the heartbeat's sender differ from `self`. The comparison of
+    /// the node lists ignores invited, admitted and removed nodes.
     func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
-        // A node with a control port sends the text of its settings within seconds.
+        // A node with a control port sends its full settings within seconds, so a difference in the checksum alone is
+        // not reported for such a node.
         guard var other = Self.decoded(report) else { return report.settings != nil || report.controlAddress == nil }
         let invited: [String] = (view.state.invitations ?? []).map(\.name)
         let names: Set<String> = Set(nodes).symmetricDifference(other.nodes).subtracting(invited)

@@ -3,7 +3,8 @@ import KVPlacement
 import KVProtocols
 import Logging
 
-/// Creates the system partition, and commits changes to its membership and to the shared settings.
+/// Creates the system partition, which stores an embedded controller's state. Also commits changes to that partition's
+/// membership and to the `SharedSettings`.
 struct SystemChanges {
     static let retired = ControllerError(
         .notActive, "This controller is retired. Send the request to the control address of any node.")

@@ -1,11 +1,11 @@
 import KVDocuments
 import KVProtocols
 
-/// Stores the controller's state in the system partition.
+/// Stores an embedded controller's state in the system partition, whose records are identified by number.
 ///
-/// The state and the map share one record, and every write is conditional on the version that was read. Two controllers
-/// can therefore never both commit a successor of the same map. After any failure, this object rejects all further
-/// writes.
+/// The state and the cluster map share one record, the head, and every write is conditional on the version that was
+/// read. Two controllers can therefore never both commit a successor of the same map. After any failure, this object is
+/// *revoked*: it rejects all further writes.
 final class SystemPersistence: StatePersistence {
     struct Head: Codable, Equatable {
         var state: ControllerState
@@ -20,9 +20,9 @@ final class SystemPersistence: StatePersistence {
     static let headRecord = 0
     private static let positionsRecord = 1
     private static let eventRecords = 2..<2 + Int(EventLog.segments)
-    /// The number of entries by which a journal position may advance without being saved. Saving the positions appends
-    /// three entries to the journals, and a few more when peers save each other's marks. Without a tolerance, an idle
-    /// cluster would never stop writing.
+    /// The number of entries by which a node's journal position may advance without being saved. Saving the positions
+    /// itself appends three entries to the journals, and a few more when peers persist the positions that they announce
+    /// to each other (their marks). Without a tolerance, an idle cluster would therefore never stop writing.
     private static let positionTolerance: UInt64 = 8
 
     private(set) var revocation: ControllerError?
@@ -56,7 +56,7 @@ final class SystemPersistence: StatePersistence {
 
     /// Verifies with a majority that no other controller has written since this controller's last read or write.
     func confirm(in current: SystemStatus.Term) throws(StorageError) {
-        // Values are compared, because an election may rewrite a record under a new version.
+        // Values are compared instead of versions, because an election may rewrite a record under a new version.
         for number in 0..<(current == term ? Self.headRecord + 1 : Self.eventRecords.upperBound) {
             let known = records[number]?.value
             try read(number)
@@ -73,8 +73,8 @@ final class SystemPersistence: StatePersistence {
         } else if zip(state.nodes, saved.state.nodes).contains(where: Self.hasAdvanced) {
             try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecord)
         } else {
-            // There is nothing to write, but the state must be current: a change that has no effect on a stale state
-            // may affect the current state.
+            // There is nothing to write, but the state must still be confirmed as current: a request that changed
+            // nothing in a stale state might have changed the current state.
             return try confirm(in: term)
         }
         self.saved = head
@@ -84,7 +84,8 @@ final class SystemPersistence: StatePersistence {
         for segment in log.dirty.sorted() { try save(segment, of: log) }
     }
 
-    /// Only revokes this object: a recovered state seeds a new system partition, and the old partition is fenced.
+    /// Stores nothing, and revokes this object: a recovered state seeds a new system partition, and the old partition
+    /// is fenced.
     func replace(_ state: ControllerState, map: ClusterMap) { revoke() }
 
     @discardableResult

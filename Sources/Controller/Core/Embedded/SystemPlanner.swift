@@ -1,10 +1,11 @@
 import KVPlacement
 import KVProtocols
 
-/// Chooses the replicas of the system partition: five, three or one, in as many zones as possible.
+/// Chooses the replicas of the system partition, which stores an embedded controller's state: five, three or one, in as
+/// many zones as possible.
 ///
-/// A move is never redirected or reverted. Committing such a change would need the old and the new quorum, and if both
-/// are available, the move finishes anyway.
+/// A move in progress is never redirected or reverted. Committing such a change would need the old and the new quorum,
+/// and if both are available, the move finishes anyway.
 struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
@@ -12,8 +13,9 @@ struct SystemPlanner {
     /// The number of replicas if `hosts` nodes can each hold one.
     static func size(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
 
-    /// The membership of a new partition; `nil` if there is no node for it.
-    /// - Parameter recovery: the epoch of a recovery. All replicas then start empty, with ballots above it.
+    /// The membership of a new system partition; `nil` if no node can hold a replica.
+    /// - Parameter recovery: the epoch of the recovery that creates the partition, if any. All replicas then start
+    ///   empty, with ballots above that epoch.
     func initial(recovery: UInt64? = nil) -> Membership? {
         let members = target(from: [])
         guard !members.isEmpty else { return nil }

@@ -2,14 +2,15 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Reports the health of the system partition.
+/// Reports the health of the system partition, which stores an embedded controller's state.
 struct SystemReport {
     let view: ClusterView
 
     func reasons() -> [Reason] {
         if let standby = StandbyReport(view) { return [standby.reason] }
         guard let system = view.clusterMap?.system else { return [] }
-        // Nodes that are down are reported separately.
+        // Only replicas on nodes that are missing from the map count here, because nodes that are down are reported
+        // separately.
         guard system.everyone.contains(where: { view.clusterMap?.node($0) == nil }) else { return [] }
         return [Reason(.underReplicated, "The controller's state is under-replicated")]
     }
@@ -25,8 +26,9 @@ struct SystemReport {
         ]
     }
 
-    /// See `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it,
-    /// because until then they cannot elect a controller without the previous replicas.
+    /// Whether the system partition is moving to other nodes or is about to grow; see
+    /// `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that completes it, because
+    /// until then they cannot elect a controller without the previous replicas.
     func isMoving(_ history: HealthHistory) -> Bool {
         guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
         let epoch: UInt64 = history.epoch(ofSystemIn: map)
@@ -40,7 +42,8 @@ struct SystemReport {
         return system.members.count < SystemPlanner.size(for: view.capacity(of: hosts))
     }
 
-    /// Why the system partition needs the node; `nil` if a majority of working replicas remains without it.
+    /// The reason why the system partition needs the node; `nil` if a majority of working replicas remains without the
+    /// node.
     func objection(toLosing name: String) -> String? {
         guard let system = view.clusterMap?.system, let node = view.state.node(named: name)?.id, system.contains(node),
             !system.canWork(with: system.everyone.filter { $0 != node && canVote($0) }, policy: .standard)

@@ -1,8 +1,8 @@
 import KVDocuments
 import KVProtocols
 
-/// The in-memory state of a controller that creates or recovers a cluster. The controller's result becomes durable as a
-/// `Seed`.
+/// The in-memory state of a temporary controller that creates or recovers a cluster. Saving does nothing, because that
+/// controller's result becomes durable as the `Seed` of a new system partition.
 struct VolatileState: StatePersistence {
     var content = StoredState()
 
@@ -12,8 +12,8 @@ struct VolatileState: StatePersistence {
 }
 
 extension VolatileState {
-    /// Builds the state from this node's map and its local copy of the head record. The map inside that record is not
-    /// used, because it may be uncommitted.
+    /// Builds the state from this node's cluster map and its local copy of the controller's stored state
+    /// (`SystemPersistence.Head`). The map inside that record is not used, because it may be uncommitted.
     init(_ map: ClusterMap, record: SystemResponse) throws(StorageError) {
         var state = ControllerState(cluster: map.cluster, name: map.name)
         if let seed = try Seed(in: map) {

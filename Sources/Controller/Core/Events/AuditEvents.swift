@@ -6,12 +6,15 @@ import KVProtocols
 struct AuditEvents {
     let store: StateStore
 
-    /// - Returns: `true` if the sender may discard the heartbeat's audit records, and otherwise `nil`.
+    /// Adds events for the heartbeat's audit records.
+    /// - Returns: the value for the reply's `audited` field: `true` if the sender may discard those records, and
+    ///   otherwise `nil`.
     func record(from heartbeat: Heartbeat) -> Bool? {
         guard let records = heartbeat.audit, heartbeat.cluster == store.state.cluster else { return nil }
         return records.prefix(AuditRecord.batchSize).allSatisfy(record) ? true : nil
     }
 
+    /// Adds an event for the audit record, unless the record is a duplicate or the cluster level is too low.
     /// - Returns: `false` if this controller does not keep the cluster's event log, so that the record must be retried
     ///   later.
     func record(_ record: AuditRecord) -> Bool {

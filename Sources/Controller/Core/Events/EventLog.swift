@@ -1,15 +1,16 @@
 import KVDocuments
 import KVProtocols
 
-/// The most recent events.
+/// The cluster's most recent events.
 ///
-/// Events are stored in segments of 100, so that adding one rewrites little data.
+/// Events are stored in segments of 100, so that adding an event rewrites little data.
 struct EventLog {
     static let capacity = 1000
-    /// The separate capacity for routine audit events.
+    /// The maximum number of routine audit events (see `AuditRecord.isRoutine`). They do not count against `capacity`.
     static let routineCapacity = 200
     static let segmentLength: UInt64 = 100
-    /// The number of segments, which is part of the stored format. A segment holds all events whose IDs map to it.
+    /// The number of segments, which is part of the stored format. A segment holds all events whose IDs `segment(of:)`
+    /// maps to it.
     static let segments: UInt64 = 11
 
     private(set) var events: [ClusterEvent] = []
@@ -19,8 +20,8 @@ struct EventLog {
 
     init() {}
 
-    /// Continues a stored log. The next ID skips ahead, because clients may have seen events from the last second
-    /// before a crash that were never stored, and their IDs must not be reused.
+    /// Continues a stored log. The next ID skips ahead, because clients may have seen events that a crash then
+    /// prevented from being stored (those of the last second), and the IDs of those events must not be reused.
     init(stored: [ClusterEvent]) {
         let ordered: [ClusterEvent] = stored.sorted { $0.id < $1.id }
         var routine: [ClusterEvent] = []
@@ -55,8 +56,8 @@ struct EventLog {
         return event
     }
 
-    /// Enforces `routineCapacity` by removing the oldest event of the most frequent action and token, so that a flood
-    /// displaces only events of its own kind.
+    /// Enforces `routineCapacity` by removing the oldest event with the most frequent combination of action and token,
+    /// so that a flood displaces only events of its own kind.
     private static func trimRoutine(_ events: inout [ClusterEvent]) {
         let routine: [Int] = events.indices.filter { events[$0].isRoutine }
         guard routine.count > routineCapacity else { return }
@@ -77,7 +78,8 @@ struct EventLog {
     /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.
     func page(after: UInt64?, limit: Int) -> [ClusterEvent] {
         guard let after else { return Array(events.suffix(max(0, limit))) }
-        // This log never issued such an ID: the reader saw a log that has since been lost, so every event is new to it.
+        // This log never issued such an ID. The client saw a log that has since been lost, so every event is new to
+        // that client.
         if after >= nextID { return Array(events.prefix(max(0, limit))) }
         return Array(events.drop { $0.id <= after }.prefix(max(0, limit)))
     }

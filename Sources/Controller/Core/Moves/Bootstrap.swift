@@ -17,10 +17,11 @@ struct Bootstrap {
             + "after a total loss, start every process with an empty directory"
     }
 
-    /// Why no cluster is created, however many nodes are running.
+    /// The reason why no cluster is created, however many nodes are running; `nil` if there is none.
     func obstacle(_ view: ClusterView) -> String? {
         if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
-        // With an embedded controller, `Founding` handles these reports.
+        // A node's report of an existing cluster prevents creation. With an embedded controller, `Founding` handles
+        // these reports instead.
         if view.settings.mode == .separate,
             let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hasDetectedCluster == true })
         {
@@ -39,8 +40,8 @@ struct Bootstrap {
 
     mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
 
-    /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, enough nodes for
-    /// both a replica set and a majority suffice.
+    /// Creates the first map once all configured nodes are present. After `bootstrapWaitMilliseconds`, fewer nodes
+    /// suffice if they can hold all replicas of a partition and are a majority of the configured nodes.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
         guard view.clusterMap == nil, let firstContact, !store.isReadOnly, obstacle(view) == nil else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }

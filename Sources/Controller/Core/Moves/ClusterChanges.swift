@@ -40,8 +40,8 @@ struct ClusterChanges {
         }
     }
 
-    /// Applies the desired policy, once the cluster level guarantees that every node takes quorum sizes from the
-    /// memberships.
+    /// Puts the desired replication policy into the cluster map, once the cluster level guarantees that every node
+    /// takes quorum sizes from the partitions' memberships and not from its own configuration.
     func adoptPolicy() {
         guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.wantedPolicy else {
             return

@@ -42,6 +42,7 @@ struct Drains {
             node: name, metrics ?? ClusterEvent.Metrics(partitions: 0))
     }
 
+    /// Starts draining the node, and marks it for removal once it has no replicas.
     /// - Parameter afterStop: whether the drained node stays a member until it stops. A later request can make a
     ///   deferred removal immediate, but cannot defer an immediate removal.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
@@ -70,7 +71,8 @@ struct Drains {
             if node.isDrained { return Departure(.drained) }
             return Departure(.draining, "it still has \(Wording.partitions(monitor.view.replicaCount(node.id)))")
         } catch {
-            // After any error but `.conflict`, the request may have been saved, and the next heartbeat repeats it.
+            // After any error but `.conflict`, the request may have been saved, and the next heartbeat repeats it, so
+            // the node is reported as draining.
             return Departure(error.code == .conflict ? .rejected : .draining, error.message)
         }
     }
@@ -99,8 +101,8 @@ struct Drains {
 
     func endDrains(_ map: ClusterMap, now: Int, onRemoval: (String) -> Void) {
         for record in store.state.members where record.isDraining {
-            // The end of the task is saved after `isDrained`, so a controller that stops in between leaves the task
-            // behind.
+            // A drain's task (its entry in `work`) is ended after `isDrained` is saved. A controller that stops in
+            // between leaves the task behind, so a drained node may still have one.
             let hasTask = store.state.work.contains { $0.kind == .drain && $0.node == record.id }
             let removes: Bool =
                 record.isRemoving && !(record.isRemovalDeferred == true && monitor.detector.isLive(record.id))

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Tracks the nodes that an operator is about to stop, and whose leadership is transferred to their peers.
+/// Tracks the nodes that an operator is about to stop, and whose leadership is therefore transferred to their peers.
 struct Handovers {
     private struct Transfer: Hashable {
         /// The node's boot counter when the transfer was requested. The request applies until a new process reports a
@@ -30,9 +30,11 @@ struct Handovers {
         return Set(active.keys)
     }
 
-    /// The reason for rejecting a node that is about to be stopped. Binaries of cluster level 5 close their clients'
-    /// connections at shutdown, even during a request. A rejected node responds with 503, so its clients switch to
-    /// other nodes before the shutdown.
+    /// The reason to reject the heartbeat of an old-release node that is about to be stopped; `nil` if it should not be
+    /// rejected.
+    ///
+    /// Binaries of cluster level 5 close their clients' connections at shutdown, even during a request. A rejected node
+    /// responds with 503, so its clients switch to other nodes before the shutdown.
     func shutdownRejection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         guard heartbeat.level == nil, heartbeat.leading.isEmpty, nodes(view).contains(heartbeat.node),
             yielding[heartbeat.node]?.sendsClientsAway == true

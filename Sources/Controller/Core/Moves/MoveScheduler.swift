@@ -27,6 +27,7 @@ struct MoveScheduler {
 
     func isIdle(_ input: MovePlanner.Input?) -> Bool { idleInput != nil && idleInput == input }
 
+    /// Plans the next steps of the partitions' moves, and commits them to the cluster map.
     /// - Returns: the committed steps.
     mutating func planMoves(_ input: MovePlanner.Input) -> [MovePlanner.Step] {
         guard !store.isReadOnly, input != idleInput else { return [] }
@@ -59,6 +60,9 @@ struct MoveScheduler {
     }
 
     /// Builds the planner's input. Returns `nil` before the first map.
+    /// - Parameters:
+    ///   - isHalted: whether new moves are paused, for example by the alarm for a mass failure.
+    ///   - yielding: the nodes that must transfer their leadership to their peers.
     func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
         guard let map = view.clusterMap else { return nil }
         let nodes = view.orderedMembers.map { record in
@@ -70,8 +74,8 @@ struct MoveScheduler {
             // A degraded node, such as one with a full disk, keeps its replicas but receives no new ones, like a
             // suspect node.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
-            // If two replicas of a partition moved to nodes that have just stopped, the partition would lose its
-            // quorum.
+            // A node that may have just been stopped receives no new replicas. If two replicas of a partition moved to
+            // such nodes, the partition would lose its quorum.
             if condition == .up, view.detector.expectsStop(of: record.id) { condition = .suspect }
             var node = MovePlanner.Node(
                 id: record.id, zone: record.zone, condition: condition,
@@ -91,7 +95,7 @@ struct MoveScheduler {
         return input
     }
 
-    /// The nodes whose quarantined replica is to be rebuilt, by partition.
+    /// The nodes whose replica is quarantined as corrupt and is to be rebuilt, by partition.
     private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
         for (node, report) in view.reports {
@@ -106,8 +110,9 @@ struct MoveScheduler {
         return replicas
     }
 
-    /// Whether a leader reports that all new members of a partition have every record. The next step is then sent in
-    /// the reply to this heartbeat, without waiting for the next tick. O(partitions that the node leads).
+    /// Whether the heartbeat's sender, as the leader of a moving partition, reports that all new members have every
+    /// record. The move's next step is then sent in the reply to this heartbeat, without waiting for the next tick.
+    /// O(partitions that the node leads).
     static func endsMove(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         guard let partitions = view.clusterMap?.partitions else { return false }
         return heartbeat.leading.contains { leading in

@@ -3,8 +3,9 @@ import KVPeers
 import NIOCore
 import Synchronization
 
-/// Connects the watchers' tasks to the core. It is separate from the core's mailbox, so that a watch can end while the
-/// core is blocked. Thread-safe.
+/// Passes events from the tasks that serve watches to the node's core (its event loop), and deliveries back to those
+/// tasks. The inbox is separate from the core's mailbox, so that a watch can end while the core is blocked.
+/// Thread-safe.
 final class WatchInbox: Sendable {
     enum Event: Sendable {
         case join(Int, WatchScope, WatchCursor)
@@ -34,7 +35,7 @@ final class WatchInbox: Sendable {
 
     init(wakeCore: @escaping @Sendable () -> Void = {}) { self.wakeCore = wakeCore }
 
-    // MARK: Watchers
+    // MARK: Called by watch tasks
 
     func join(_ scope: WatchScope, from start: WatchCursor, shortcut: WatchShortcut? = nil) -> Int {
         state.locked { state in
@@ -72,7 +73,7 @@ final class WatchInbox: Sendable {
         for id in state.locked({ Array($0.open.keys) }) { leave(id) }
     }
 
-    // MARK: The core
+    // MARK: Called by the core
 
     var hasEvents: Bool { isSignaled.load(ordering: .relaxed) }
 
@@ -86,8 +87,8 @@ final class WatchInbox: Sendable {
         return state.locked { exchange(&$0.events, with: []) }
     }
 
-    /// Passes a delivery to the watch's shortcut or task. Returns whether the watch is already ready for its next
-    /// delivery. If not, a `wait` event follows when the watch becomes ready.
+    /// Passes a delivery to the watch's fast path if possible, and otherwise to its task. Returns whether the watch is
+    /// already ready for its next delivery. If not, a `wait` event follows when the watch becomes ready.
     func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
         if delivery.bytes <= WatchShortcut.maximumBytes, let shortcut = state.locked({ $0.open[id]?.shortcut }) {
             guard shortcut.loop.inEventLoop else {

@@ -2,20 +2,23 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// One request for changes to a leader.
+/// One long-poll request that asks a leader for the changes in some of its partitions.
+///
+/// Most polls come from a feed (`WatchFeed`), which fetches changes once for all watchers of the same keys. A position
+/// is the version up to which a partition's changes have been received.
 struct WatchPoll: Sendable {
     enum Purpose: Sendable {
-        /// Checks that the node leads partitions that a feed does not follow yet.
+        /// Checks whether `node` leads partitions for which the feed has no confirmed leader yet.
         case probe(feed: Int)
-        /// Waits for changes in the node's partitions. A poll of a later generation replaces this poll.
+        /// Waits for changes in the partitions that `node` leads. A poll of a later generation replaces this poll.
         case follow(feed: Int, generation: Int)
-        /// Fetches the changes between a watcher's position and its feed's.
+        /// Fetches the changes between a watcher's position and the position of its feed.
         case catchUp(watcher: Int)
     }
 
     struct Response {
         var changes: [ChosenChange] = []
-        /// The new positions, without the partitions on which the node cannot report.
+        /// The new positions, by partition index. Partitions on which the polled node cannot report are omitted.
         var reached: [Int: Version] = [:]
         /// The partitions in which changes before the new position may be missing.
         var gaps: [Int] = []
@@ -52,7 +55,7 @@ struct WatchPoll: Sendable {
         return response
     }
 
-    /// The partitions whose positions the node has confirmed as their leader.
+    /// The partitions that the polled node leads according to `response`, and for which it returned a position.
     func confirmed(by response: Response) -> [Int] {
         let misrouted = Set(response.misrouted)
         return partitions.filter { response.reached[$0.index] != nil && !misrouted.contains($0.partition) }.map(\.index)

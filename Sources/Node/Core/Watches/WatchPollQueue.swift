@@ -2,12 +2,13 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// The polls that are waiting on a leader for changes. Each poll gets one response, and its sender then polls again
-/// from the new position, so a slow watcher uses no memory here.
+/// The long polls that this node, as a leader, holds until there are changes to report. Each poll gets one response,
+/// and its sender then polls again from the new position, so a slow watcher uses no memory here.
 struct WatchPollQueue {
-    /// The maximum number of polls: enough for all feeds of 50 nodes.
+    /// The maximum number of polls: enough for all watch feeds of 50 nodes.
     static let maximum: Int = 16_384
-    /// How often deadlines are checked, and partitions that could not report are examined again.
+    /// The interval between sweeps. A sweep checks the deadlines of all polls, and retries the partitions that could
+    /// not report their changes.
     private static let sweepMilliseconds: UInt64 = 20
 
     /// Returns the changes of a partition after a version, up to a limit; `nil` if this node has no replica of the
@@ -16,13 +17,13 @@ struct WatchPollQueue {
 
     /// All polls, including those that have received their response since the last sweep.
     private var waiting: [PendingWatchPoll] = []
-    /// The polls that are new, or are gathering changes.
+    /// The polls that are new, or that have changes and are briefly waiting for more.
     private var active: [PendingWatchPoll] = []
-    /// The partitions with changes since the last turn.
+    /// The partitions with changes since the last turn of the event loop.
     private var changedPartitions: Set<PartitionID> = []
     private var sweptAt: UInt64 = 0
 
-    /// Whether a response is due within a few milliseconds.
+    /// Whether a poll is about to get its response, so that `respondToPolls` must run again within a few milliseconds.
     var isGathering: Bool { !active.isEmpty }
 
     /// Records that a partition has new changes. Also call this when the partition's leader may have changed.
@@ -36,8 +37,8 @@ struct WatchPollQueue {
         active.append(watch)
     }
 
-    /// Collects new changes, and responds to the polls that are due. Call it at the end of each turn. Costs nothing
-    /// without watchers, and little while nothing changes.
+    /// Collects new changes, and responds to the polls that are ready or have timed out. Call this at the end of each
+    /// turn of the event loop. It costs nothing without watchers, and little while nothing changes.
     mutating func respondToPolls(now: UInt64, _ lookup: ChangeLookup) {
         guard !waiting.isEmpty else { return }
         let isSweep: Bool = now >= sweptAt + Self.sweepMilliseconds

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// The keys that a watcher or a feed covers.
+/// The keys that a watcher covers, or that a feed covers. A feed (`WatchFeed`) fetches changes from the leaders once
+/// for several watchers.
 struct WatchScope: Hashable, Sendable {
     let prefix: [UInt8]
     /// Whether only the key that equals `prefix` matches.
@@ -9,7 +10,7 @@ struct WatchScope: Hashable, Sendable {
 
     func matches(_ key: Key) -> Bool { isKey ? key.bytes == prefix : key.hasPrefix(prefix) }
 
-    /// The partitions that can hold the keys.
+    /// The indexes of the partitions that can hold the keys, in a cluster with `count` partitions.
     func partitions(of count: Int) -> Range<Int> {
         guard isKey else { return 0..<count }
         let only = Int(Key(unchecked: prefix).partition(of: count).rawValue)
@@ -18,12 +19,15 @@ struct WatchScope: Hashable, Sendable {
 }
 
 extension WatchScope {
-    /// This many feeds must share a prefix before further watchers get one feed for all of that prefix.
+    /// The number of feeds that must share a prefix before further watchers get a single feed for that whole prefix.
     private static let familySize: Int = 16
 
-    /// Chooses the feed for a watcher whose scope has none, so that a node has about `2 * exactFeeds` feeds at most.
+    /// Returns the scope of the feed that a new watcher of this scope should use, when no feed has exactly this scope.
     ///
-    /// A wider feed also receives changes that no watcher needs, so it is as narrow as the existing feeds suggest.
+    /// While there are fewer than `exactFeeds` feeds, the result is this scope. Beyond that, the result may be a
+    /// shorter prefix that several watchers share, so that a node has about `2 * exactFeeds` feeds at most. A wider
+    /// feed also receives changes that no watcher needs, so the prefix is kept as long as the prefixes of the existing
+    /// feeds allow.
     func feed(among feeds: some Collection<WatchScope>, exactFeeds: Int) -> WatchScope {
         guard feeds.count >= exactFeeds else { return self }
         var common: [Int] = []

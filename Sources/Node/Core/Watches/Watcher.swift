@@ -2,12 +2,15 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// One watch: its undelivered changes, and the partitions in which its position differs from its feed's.
+/// The core's state for one watch: the undelivered changes, and the partitions in which the watcher's position differs
+/// from the position of its feed. The feed polls the leaders once for all watchers of the same keys.
 ///
 /// In each partition, the watcher is in one of three states:
 /// - *Attached*: it has the feed's position and needs no state of its own.
 /// - *Detached*, because it is new or its queue was full: it ignores the feed and polls the leader itself.
-/// - *Ahead*, after such a poll has overtaken the feed: it takes only the feed's later changes.
+/// - *Ahead*, after such a poll has overtaken the feed: it accepts only the feed's changes beyond its own position.
+///
+/// If changes are missing (a *gap*), the client gets a *reset*, which tells it to list the keys again.
 final class Watcher {
     /// The changes and the new state since the previous delivery.
     struct Delivery: Sendable {
@@ -15,7 +18,7 @@ final class Watcher {
         let bytes: Int
         /// The position before the batches.
         let start: WatchCursor
-        /// A report without changes that holds the state after the batches.
+        /// The state after the batches, as a report that contains no changes.
         let finalReport: WatchReport
 
         /// The whole delivery as one report.
@@ -26,10 +29,11 @@ final class Watcher {
         }
     }
 
-    /// How long a reset waits for the remaining partitions, so that the client usually lists the keys only once.
+    /// How long a reset may be delayed until the watcher has a position in every partition, so that the client usually
+    /// lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
-    /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time, but
-    /// leaders before 0.5.0 echo a position that they have not checked yet.
+    /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
+    /// position may be invalid, however, because leaders before 0.5.0 echo a position that they have not checked yet.
     private static let aheadMilliseconds: UInt64 = 5_000
 
     let id: Int
@@ -46,8 +50,8 @@ final class Watcher {
     private var queue: [ChangeBatch] = []
     private var detached: [Int: Version?] = [:]
     private var ahead: [Int: (version: Version, since: UInt64)] = [:]
-    /// The time since which a reset is pending, and the position before the missing changes. No client may resume
-    /// beyond that position.
+    /// The pending reset, if any: when the gap was detected, and the position before the missing changes. No client may
+    /// resume beyond that position.
     private var gap: (since: UInt64, cursor: WatchCursor)?
     /// The partitions with missing changes. Later changes in these partitions would show a state that never existed, so
     /// they are dropped; the listing after the reset covers them.
@@ -62,8 +66,8 @@ final class Watcher {
         joinedAt = now
         delivered = start
         partitions = scope.partitions(of: start.versions.count)
-        // Only a poll sent after the watcher joined proves that the watcher is current, even if it has the feed's
-        // position.
+        // Only a poll sent after the watcher joined proves that the watcher is up to date. A watcher therefore starts
+        // detached even if it has the feed's position, unless the feed was created for it and so has the same ID.
         for index in partitions where feed.id != id || start.versions[index] != feed.cursor.versions[index] {
             detached[index] = .some(start.versions[index])
         }
@@ -100,7 +104,7 @@ final class Watcher {
         queuedBytes += batch.bytes
     }
 
-    // MARK: The feed's responses, before the feed advances
+    // MARK: Handling the feed's responses (call these before the feed advances its cursor)
 
     func note(gaps: [Int], now: UInt64) {
         for index in gaps where partitions.contains(index) && detached[index] == nil {
@@ -133,7 +137,8 @@ final class Watcher {
 
     // MARK: Catching up
 
-    /// Attaches the watcher in the partitions where the feed has caught up with the watcher.
+    /// Attaches the watcher in the partitions where the feed has caught up with it, and detaches it in those where it
+    /// has been ahead for too long.
     func settle(now: UInt64) {
         guard !isAttached else { return }
         for (index, own) in ahead {
@@ -143,11 +148,11 @@ final class Watcher {
                 detach(index)
             }
         }
-        // An empty dictionary keeps its capacity.
+        // Frees the storage, which a dictionary keeps when its entries are removed.
         if ahead.isEmpty { ahead = [:] }
     }
 
-    /// The leaders that the watcher needs to poll. The watcher relies on its feed to find them.
+    /// The leaders of the partitions in which the watcher is detached, as far as its feed has found them.
     var leadersToPoll: [NodeID] { detached.isEmpty ? [] : Set(detached.keys.compactMap { feed.leaders[$0] }).sorted() }
 
     func catchUpPoll(to node: NodeID) -> WatchPoll? {
