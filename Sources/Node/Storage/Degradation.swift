@@ -1,6 +1,10 @@
 import KVProtocols
 
-/// The reasons why the storage temporarily cannot accept writes. Each begins and ends independently.
+/// The reasons why the storage temporarily cannot accept writes. Each reason begins and ends independently, and is
+/// stored as the error to report.
+///
+/// The ballast is the disk space that is preallocated for use on a full disk. `isBallastShort` means that part of it
+/// has been used and not restored, which is also a reason.
 struct Degradation {
     private static let oversizedMilliseconds: UInt64 = 5_000
 
@@ -8,16 +12,18 @@ struct Degradation {
     private let path: String
     private var journalDegradation: StorageError?
     private var flushDegradation: StorageError?
-    /// The error while the backend hangs in a batch, as of the last `detectHang`.
+    /// The error while the backend hangs in a batch, as of the last call of `detectHang`.
     private(set) var hangDegradation: StorageError?
     private var lowSpaceDegradation: StorageError?
     /// The peak size of the backend's data since the disk became low on space.
     private var peakStoredBytes: UInt64 = 0
     /// Whether the disk is still low on space although more than half of the data has been deleted.
     private(set) var isLowAfterDeletes: Bool = false
-    /// The error while a peer keeps sending a write that does not fit, and the time at which the error expires.
+    /// The error while a peer keeps sending a write that does not fit on the disk, and the time at which the error
+    /// expires.
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
-    /// The backend's notice at the last call of `NodeStorage.statistics`.
+    /// The error for the problem that the backend itself reported in its statistics, as of the last call of
+    /// `NodeStorage.statistics`.
     private var backendDegradation: StorageError?
     private var lastHangCheckMilliseconds: UInt64 = 0
 
@@ -26,14 +32,14 @@ struct Degradation {
 
     init(path: String) { self.path = path }
 
-    /// Whether there is any reason. This is checked for every write, and is inlined so that it does not copy the
-    /// errors.
+    /// Whether any of the stored reasons is set. This is checked for every write, and is inlined so that it does not
+    /// copy the errors.
     @inline(__always) var hasReason: Bool {
         journalDegradation != nil || flushDegradation != nil || hangDegradation != nil || lowSpaceDegradation != nil
             || oversized != nil || backendDegradation != nil
     }
 
-    /// The reason that takes precedence, if there is any.
+    /// Returns the reason with the highest precedence, or `nil` if there is none.
     func reason(isBallastShort: Bool) -> StorageError? {
         journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
             ?? lowSpaceDegradation ?? oversized?.error ?? backendDegradation
@@ -51,7 +57,7 @@ struct Degradation {
 
     var isJournalBlocked: Bool { journalDegradation != nil }
 
-    /// Why the current flush has failed, if it has.
+    /// The error code of the current flush, if it has failed.
     var flushFailure: StorageError.Code? { flushDegradation?.code }
 
     var isBackendBlocked: Bool { (flushDegradation ?? hangDegradation) != nil }
@@ -62,7 +68,7 @@ struct Degradation {
     /// Records the flush's error, or `nil` when the flush has finished.
     mutating func noteFlush(_ error: StorageError?) { flushDegradation = error }
 
-    /// Records the backend's notice, which is empty if there is none.
+    /// Records the problem that the backend reports in its statistics. `notice` is empty if there is none.
     mutating func noteBackend(_ notice: String) {
         backendDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
     }
@@ -117,7 +123,7 @@ struct Degradation {
             path: path)
     }
 
-    /// The error while part of the ballast has been used and not restored.
+    /// Returns the error to report while part of the ballast has been used and not restored.
     private func ballastDegradation(_ isBallastShort: Bool) -> StorageError? {
         guard isBallastShort else { return nil }
         let (cause, remedy) =

@@ -1,7 +1,7 @@
-/// A node's clocks. A simulation supplies its own.
+/// The monotonic and wall clocks of a node. A simulation replaces them with simulated clocks.
 package struct NodeClock: Sendable {
     package let monotonicNanoseconds: @Sendable () -> UInt64
-    /// Milliseconds since 1970. Only key expiry depends on it.
+    /// Returns the milliseconds since 1970. Only key expiry depends on this clock.
     package let wallMilliseconds: @Sendable () -> UInt64
 
     package init(

@@ -1,8 +1,8 @@
 import KVProtocols
 
 extension NodeStorage {
-    /// Handles an event from one of the storage's threads. Called on the core's thread. Events that arrive after the
-    /// storage has stopped are ignored.
+    /// Handles an event from one of the storage's threads. Must be called on the node's event loop. Events that arrive
+    /// after the storage has stopped are ignored.
     public func handle(_ event: StorageEvent) {
         guard !isStopped else { return }
         switch event {
@@ -11,8 +11,8 @@ extension NodeStorage {
             durable = position
             journal.pace()
             startPendingJob()
-            // During a stream of deletes, this may be the only moment at which they can be merged into a flush that is
-            // blocked by a full disk.
+            // A flush that is blocked by a full disk can take in later deletes only while all entries are durable.
+            // During a stream of deletes, this may be the only such moment.
             if degradations.flushFailure != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
@@ -26,18 +26,19 @@ extension NodeStorage {
         case .flushFailed(let error):
             degradations.noteFlush(error)
         case .corruptState(let partition, _):
-            // The stored state is rewritten, because the next start would fail on it. The state in memory is valid: it
-            // was verified when it was read, or was created by this process.
+            // Rewrite the corrupt stored state from memory, because the next start would fail on it. The state in
+            // memory is valid: it was verified when it was read, or was created by this process.
             save(partition, state(of: partition))
             do {
                 if let register = try register(of: partition) { save(partition, register) }
             } catch {
-                // The transaction record was already corrupt at startup. The leader sends another one.
+                // The transaction record was already corrupt at startup, so there is no valid copy in memory. The
+                // leader sends a new transaction record.
             }
         case .prefetched:
             view.prefetcher.collect()
         case .corruptRecord, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
-            break  // the core handles these events
+            break  // `NodeCore` handles these events.
         }
     }
 
@@ -70,7 +71,7 @@ extension NodeStorage {
             if hasManyChanges {
                 flusher.raiseUrgency(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
             } else if schedule.isQuiet {
-                // No client is waiting for the journal, so the disk need not be kept free for it.
+                // No writes are arriving, so the flusher need not pause to keep the disk free for the journal.
                 flusher.raiseUrgency(.high)
             }
             return
@@ -88,10 +89,10 @@ extension NodeStorage {
         startPendingJob()
     }
 
-    /// Merges a flush that is blocked by a full disk with later changes, because deletes among those changes free
-    /// space. This happens only when all changes are durable in the journal. The merged flush then begins immediately,
-    /// because the journal may need a segment that only a flush can release.
-    /// - Returns: whether there was such a flush.
+    /// Cancels a flush that is blocked by a full disk, and merges its changes with later ones, because deletes among
+    /// the later changes free space. This happens only when all changes are durable in the journal. The caller then
+    /// begins the merged flush immediately, because the journal may need a segment that only a flush can release.
+    /// - Returns: whether a flush was merged.
     private func mergeBlockedFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
             !view.active.isEmpty, view.unsettled.isEmpty,
@@ -102,7 +103,8 @@ extension NodeStorage {
         return true
     }
 
-    /// Closes the active generation and turns it into a job that ends at `appended`.
+    /// Freezes the write buffer's active generation, and returns a job that flushes it. The job covers the journal up
+    /// to `appended`.
     func makeJob() -> FlushJob {
         view.beginFlush()
         let generation = view.flushing
@@ -118,7 +120,7 @@ extension NodeStorage {
                 position: appended, directory: directory.identity, seed: settings.seed, partitions: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
         manifest.update(generation.touched, from: view, position: appended)
-        // Below this level, an older release could flush without updating the manifest.
+        // Below this cluster version, an older release could flush without updating the manifest.
         if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerParts = view.registerParts
         for (partition, register) in generation.registers {
@@ -130,8 +132,9 @@ extension NodeStorage {
         return job
     }
 
-    /// Starts the pending job once its entries are durable. Otherwise the backend could keep entries that the journal
-    /// loses in a crash. Such entries were never acknowledged, and their positions would be reused.
+    /// Starts the pending job, but only once its entries are durable. If it started earlier, the backend could keep
+    /// entries that the journal loses in a crash. Such entries were never acknowledged, and their positions would be
+    /// reused.
     private func startPendingJob() {
         guard let job = pendingJob, job.checkpoint.position <= durable else { return }
         pendingJob = nil
@@ -142,8 +145,8 @@ extension NodeStorage {
     private func finishFlush(at position: UInt64) {
         guard view.isFlushing else { return }
         schedule.finishFlush(pausedMilliseconds: flusher.pausedMilliseconds)
-        // Partitions are marked after the flush and not at the put, because the expiry search reads the backend, which
-        // did not have the values until now.
+        // Notify the expiry search of expiring values after the flush and not at the put, because the search reads the
+        // backend, which did not have the values until now.
         for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
         flusher.discard(view.endFlush())
         flushed = position

@@ -1,26 +1,29 @@
 public import KVProtocols
 
 /// The storage's size, and the limits that bound it.
+///
+/// The *overlay* is the in-memory write buffer. The *ballast* is disk space that is preallocated for use on a full
+/// disk.
 extension NodeStorage {
-    /// The estimated memory of all changes that the backend lacks.
+    /// The estimated memory use of all changes that have not been flushed to the backend.
     public var overlayBytes: Int { view.overlayBytes }
 
     package var overlayLimitBytes: Int { settings.overlayLimitBytes }
 
     /// Whether clients' writes should wait, because the overlay is at its limit, or frequent rewrites of one key have
-    /// made the journal grow far beyond that limit.
+    /// made the unflushed part of the journal grow far beyond that limit.
     public var isOverLimit: Bool {
         isOver(settings.overlayLimitBytes)
     }
 
-    /// Whether peers' records should wait, too: at twice the clients' limit, in memory or in the journal's queue.
+    /// Whether records from peers should wait, too. Like `isOverLimit`, but at twice the limit.
     public var isFarOverLimit: Bool { isOver(2 * settings.overlayLimitBytes) }
 
     /// Whether the backend currently accepts no writes and the overlay is full. Leadership should then move to other
     /// nodes.
     public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
 
-    /// Whether a batch found corruption in the backend. Intact records can be read, but no writes may be accepted: the
+    /// Whether a flush found corruption in the backend. Intact records can be read, but no writes may be accepted: the
     /// remedy is to start with an empty data directory, and entries that are only in the journal would be lost with the
     /// old directory.
     public var isCorrupt: Bool { degradations.flushFailure == .damaged }
@@ -36,7 +39,7 @@ extension NodeStorage {
             || usesFilePerRecord && view.overlayEntries / factor > directory.ballast.maximumUnflushedFiles
     }
 
-    /// The size of a ballast file; see `Reserves.standardUnit`.
+    /// The size of one ballast file, which is also the unit of the other space reserves; see `Reserves.standardUnit`.
     package var reserveUnit: Int { directory.ballast.pieceBytes }
 
     /// The state of the disk. Reading it takes no lock.
@@ -46,7 +49,8 @@ extension NodeStorage {
         return isDiskLow ? .low : .blocked
     }
 
-    /// Returns the policy for a write of this size. Takes locks only for a write that the ballast may not cover.
+    /// Returns the policy that decides whether to accept a write of this size. Takes locks only for a write that may be
+    /// too large for the ballast.
     package func spacePolicy(for bytes: Int) -> SpacePolicy {
         SpacePolicy(
             disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
@@ -89,7 +93,7 @@ extension NodeStorage {
     /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
     package func measureFreeSpace() { directory.ballast.measureFreeSpace() }
 
-    /// Makes the disk count as full for a few seconds, because a peer's write does not fit.
+    /// Reports the disk as full for a few seconds, because a peer's write of this size does not fit.
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
 
     /// Whether peers' values should wait, because the rest of the ballast is reserved for deletes.
@@ -150,7 +154,7 @@ extension NodeStorage {
     /// Updates the low-space state and the journal's spare files from the backend's statistics.
     ///
     /// Reusable space inside the backend's files counts as free, because writes that fit into it need no new disk
-    /// space, and it is the only space that deletes free.
+    /// space, and deletes free only this kind of space.
     private func noteSpace(_ metrics: BackendStatistics) {
         reusableBytes = Int(clamping: metrics.bytesReusable)
         let bytes = metrics.bytesFree + metrics.bytesReusable
@@ -166,8 +170,9 @@ extension NodeStorage {
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
         degradations.noteSpace(bytes, reserve: reserve, stored: stored)
-        // In all other cases the journal keeps its spare files, because it could not allocate them again on a full
-        // disk.
+        // Delete the journal's spare files only if deletes have not freed enough space, and the spare files would
+        // restore the reserve. In all other cases the journal keeps them, because it could not allocate them again on a
+        // full disk.
         if degradations.isLowAfterDeletes, bytes + files.spareBytes >= reserve { journal.changeSpares(.remove) }
     }
 }

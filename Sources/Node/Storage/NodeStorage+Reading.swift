@@ -2,7 +2,7 @@ public import KVProtocols
 
 /// Reads return the latest writes, whether or not they are durable yet.
 extension NodeStorage {
-    /// The partition's durable state, including staged changes. O(1).
+    /// Returns the partition's persistent state, including changes that are not durable yet. O(1).
     public func state(of partition: PartitionID) -> PartitionState {
         view.states[Int(partition.rawValue)]
     }
@@ -11,8 +11,8 @@ extension NodeStorage {
     /// differs from the digest of the records that reads return. O(1).
     public func digest(of partition: PartitionID) -> PartitionDigest { view.digests[Int(partition.rawValue)] }
 
-    /// Recomputes the digest from the remaining records, which erases the evidence of a loss. The new digest becomes
-    /// durable with the next flush. O(keys of the partition).
+    /// Recomputes the digest from the records that the partition actually has. Afterwards, the digest no longer reveals
+    /// that records were lost. The new digest becomes durable with the next flush. O(keys of the partition).
     /// - Throws: the backend's errors; the digest is then unchanged.
     public func recomputeDigest(of partition: PartitionID) throws(StorageError) {
         try view.recomputeDigest(of: partition)
@@ -44,8 +44,8 @@ extension NodeStorage {
 
     package var prefetcher: Prefetcher { view.prefetcher }
 
-    /// Whether the key's version, or its record if `value` is set, can be read without waiting for a slow backend. If
-    /// not, a reader thread fetches it; see `Prefetcher.takeMisses`.
+    /// Returns whether the key's version, or its record if `value` is set, can be read without waiting for a slow
+    /// backend. If not, a reader thread starts to fetch the version or record; see `Prefetcher.takeMisses`.
     package func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         view.prefetch(partition, key, value: value, lane: lane)
     }
@@ -58,7 +58,7 @@ extension NodeStorage {
         try view.scanStepIfReady(request, readAhead: readAhead)
     }
 
-    /// A value of the node's own metadata, including staged changes.
+    /// Returns the node's metadata value with this name, including changes that are not durable yet.
     public func node(_ name: String) throws(StorageError) -> [UInt8]? {
         try view.node(name)
     }

@@ -2,15 +2,15 @@ public import KVProtocols
 
 /// Functions that only the replication of partitions uses.
 extension NodeStorage {
-    /// The key of the digests' hash.
+    /// The seed of the hash function for partition digests.
     public var digestSeed: UInt64 { view.seed }
 
-    /// One sum of the partition's digest. O(1).
+    /// Returns the sum in one bucket of the partition's digest. O(1).
     public func sum(ofBucket bucket: Int, in partition: PartitionID) -> UInt64 {
         view.digests[Int(partition.rawValue)].buckets[bucket]
     }
 
-    /// The highest version ever put into the partition, even if its record is gone. O(1).
+    /// Returns the highest version ever stored in the partition, even if its record has since been removed. O(1).
     public func newest(of partition: PartitionID) -> Version { view.newest[Int(partition.rawValue)] }
 
     /// The partition's transaction record as last saved; `nil` if it never had one. O(1).
@@ -22,9 +22,10 @@ extension NodeStorage {
     /// Whether a page of a scan costs O(examined keys), not O(keys of the partition).
     public var scansInOrder: Bool { backend.capabilities.orderedScan }
 
-    /// The partition's keys in the overlay, whose current state the backend may lack, unordered and without duplicates.
-    /// Each key has the version that `read` returns, or `nil` if it has no record. After a restart, these are the keys
-    /// that were replayed from the journal. O(the partition's keys in the overlay).
+    /// Returns the partition's keys in the overlay (the write buffer), unordered and without duplicates. The backend
+    /// may lack the current state of these keys. Each key has the version that `read` returns, or `nil` if it has no
+    /// record. After a restart, these are the keys that were replayed from the journal. O(the partition's keys in the
+    /// overlay).
     public func overlayKeys(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
         let index = Int(partition.rawValue)
         let active = view.active.partitions[index]

@@ -12,7 +12,8 @@ final class FlushFlag: Sendable {
 }
 
 extension NodeStorage {
-    /// Creates the scrub's thread. Returns `nil` if scrubbing is turned off.
+    /// Creates the thread of the scrub, which checks the integrity of the backend in the background. Returns `nil` if
+    /// scrubbing is turned off.
     static func makeScrub(
         _ backend: any StorageBackend, partitions: Int, settings: Settings, flushInProgress: FlushFlag,
         driver: WorkerDriver,

@@ -1,12 +1,14 @@
 public import KVProtocols
 
 extension NodeStorage {
-    /// The size at which a frame is closed, so that only a large record needs a large segment.
+    /// The size at which a journal frame (a batch of entries) is closed, so that only a large record needs a large
+    /// segment.
     private var frameLimitBytes: Int { 4 * reserveUnit }
 
     // MARK: Staging
 
-    /// Stores the record, regardless of the key's existing record. O(record size).
+    /// Stores the record, regardless of the key's existing record. Like every change in this file, it is *staged*:
+    /// visible to reads immediately, and durable only after `commit` and the journal's next sync. O(record size).
     ///
     /// `replacing` must be the result of `version` for the key, so that the digest stays correct. If `version` throws
     /// `.damaged`, pass the version if it is known from elsewhere. Otherwise pass `.zero`; the digest then shows that a
@@ -17,8 +19,8 @@ extension NodeStorage {
         unapplied.noteStored(record.version, in: partition)
     }
 
-    /// Like `put`, for a key for which `version` has thrown a temporary error. Until `settle` has looked up the
-    /// replaced version, the digest is wrong and nothing is flushed.
+    /// Like `put`, but for a key whose previous version is unknown, because `version` has thrown a temporary error.
+    /// Until `settle` has looked up the replaced version, the digest is wrong and nothing is flushed.
     package func putUnsettled(_ partition: PartitionID, _ key: Key, _ record: Record) {
         put(partition, key, record, replacing: nil)
         view.markUnsettled(partition, key)
@@ -26,8 +28,8 @@ extension NodeStorage {
 
     package func isSettled(_ partition: PartitionID) -> Bool { view.unsettled[Int(partition.rawValue)] == nil }
 
-    /// Corrects the digest for one `putUnsettled`, with one lookup.
-    /// - Returns: `nil` if the partition is settled.
+    /// Looks up the version that one `putUnsettled` replaced, and corrects the digest.
+    /// - Returns: `nil` if no such lookup is pending in the partition.
     /// - Throws: if the backend is still unavailable.
     package func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
         try view.settle(partition)
@@ -39,7 +41,7 @@ extension NodeStorage {
         stage { $0.append(purge: partition, key) }
     }
 
-    /// Stores the partition's state, as a whole.
+    /// Stores the partition's state, replacing the previous one.
     public func save(_ partition: PartitionID, _ state: PartitionState) {
         view.save(partition, state)
         stage { $0.append(state: state, of: partition) }

@@ -27,8 +27,8 @@ extension NodeStorage {
         if let first { throw first }
     }
 
-    /// Stops the threads and leaves everything as a crash would: durable entries stay durable. For tests, and for a
-    /// storage that is deinitialized without `stop`.
+    /// Stops the threads without flushing, and leaves the files as a crash would: durable entries stay durable. Used by
+    /// tests, and when a storage is deinitialized without `stop`.
     func abandon() {
         guard !isStopped else { return }
         isStopped = true
@@ -45,7 +45,7 @@ extension NodeStorage {
         commit()
         try journal.drain()
         durable = appended
-        // There are at most two rounds: the current flush, then the rest.
+        // At most two flushes are needed: the one in progress, and one for the remaining changes.
         if view.isFlushing {
             if let job = pendingJob.take() { flusher.start(job) }
             flushed = try flusher.finish(abandoning: false)

@@ -2,9 +2,9 @@ public import KVProtocols
 
 /// A node's storage: a journal (write-ahead log) and an overlay (write buffer in memory) in front of a backend.
 ///
-/// **Threads:** the storage is confined to the thread of the node's core. The journal, flusher and scrub threads report
-/// events through `notify`, which must not block. The core calls `handle` with each event, preserving the order of each
-/// thread's events.
+/// **Threads:** the storage is confined to the node's event loop. The threads of the journal, the flusher and the scrub
+/// (a background integrity check) report events through `notify`, which must not block. The event loop calls `handle`
+/// with each event, preserving the order of each thread's events.
 ///
 /// **Visibility:** a change is *staged* when it has been added to the overlay and queued as a journal entry. A staged
 /// change is immediately visible to every later read.
@@ -20,8 +20,8 @@ public import KVProtocols
 public final class NodeStorage {
     /// The storage's size limits and intervals. The defaults suit a node in a cluster.
     public struct Settings: Sendable {
-        /// The key of the digests' hash function. It is derived from the cluster's name, and is the same on every node.
-        /// If the seed has changed since the last start, the digests are recomputed.
+        /// The seed of the hash function for partition digests. It is derived from the cluster's name, and is the same
+        /// on every node. If the seed has changed since the last start, the digests are recomputed.
         public var seed: UInt64
         /// The size of a journal segment. The journal keeps at least two such files, counting spares, if they fit.
         public var segmentBytes: Int
@@ -40,8 +40,8 @@ public final class NodeStorage {
         public var flushBytes: Int
         /// How long the journal and the flusher wait before they retry a write to a full disk, in milliseconds.
         public var retryMilliseconds: Int
-        /// The scrub's read rate, in bytes per second. Each record counts as 8 KiB more than its size. 0 disables the
-        /// scrub.
+        /// The scrub's read rate, in bytes per second. For this rate, 8 KiB are added to the size of each record. 0
+        /// disables the scrub.
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
@@ -84,10 +84,11 @@ public final class NodeStorage {
     let flushFlag: FlushFlag
     var isScrubPaused = false
 
-    /// The frames that are complete but have not been submitted to the journal. New entries are appended to `frame`.
+    /// The journal frames (batches of entries) that are complete but have not been submitted to the journal. New
+    /// entries are appended to `frame`.
     var sealed: [JournalFrame] = []
     var frame: JournalFrame
-    /// The size of the entries that were staged since the storage was opened.
+    /// The total size of the entries that were staged since the storage was opened.
     var stagedBytes: Int = 0
     package internal(set) var unapplied: UnappliedWrites
     /// Whether the backend may need an inode for each record. This is assumed for any durable backend without atomic
@@ -132,11 +133,11 @@ public final class NodeStorage {
     var schedule: FlushSchedule
     package var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
     var isStopped = false
-    /// The cluster level to which the data directory has been raised since it was opened, if any.
+    /// The cluster version to which the data directory has been raised since it was opened, if any.
     var raisedLevel: Int?
     /// The partitions in which the backend was found at startup to have lost or reverted data.
     public let inconsistentPartitions: [PartitionID]
-    /// The manifest as of the start of the latest flush.
+    /// The checksums of all partitions as of the start of the latest flush.
     var manifest: StorageManifest
 
     /// Opens the storage in `directory`: reads the backend's metadata and replays the journal. The backend must have

@@ -52,7 +52,7 @@ struct FixedWriter {
         precondition(writer.offset == buffer.count, "an encoding is shorter than its computed length")
     }
 
-    /// Like `fill`, into a new array.
+    /// Returns a new array of `length` bytes, which `write` must fill exactly.
     static func bytes(_ length: Int, _ write: (inout FixedWriter) -> Void) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: length)
         bytes.withUnsafeMutableBytes { fill($0, write) }
@@ -76,7 +76,7 @@ struct FixedWriter {
     }
 }
 
-/// `number` as 16 hexadecimal digits.
+/// Formats `number` as 16 hexadecimal digits.
 func hexadecimal(_ number: UInt64) -> String {
     let digits = String(number, radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits

@@ -5,12 +5,12 @@ import KVProtocols
 ///     u8 format (1 or 2) | u64 membership epoch | members | u8 whether previous follows | previous | joined
 ///     | u64 promised counter | u32 promised node | u64 purge epoch
 ///
-/// A list of nodes is a u16 count, followed by a u32 per node. `joined` is a u16 count, followed by a u32 node and a
-/// u64 epoch per entry.
+/// `members` and `previous` are lists of nodes: a u16 count, followed by a u32 per node. `joined` is a u16 count,
+/// followed by a u32 node and a u64 epoch per entry.
 ///
 /// Format 2 ends with the membership's quorum sizes, one byte each: the write and read sizes of the members, then those
-/// of the previous members. A missing size is 0. Only states with quorum sizes use format 2, so that binaries of level
-/// 5 can read all other states.
+/// of the previous members. A missing size is 0. Only states with quorum sizes use format 2, so that binaries of
+/// cluster version 5 can read all other states.
 enum PartitionStateCodec {
     private static let unsized: UInt8 = 1
     private static let sized: UInt8 = 2

@@ -1,11 +1,13 @@
 import KVProtocols
 
-/// The encoding of a partition's transaction record in the journal and in the backend (little-endian): u8 format (1),
-/// version, u32 entries. An entry has u32 expectations (u16 key length, key, version) and u32 writes (u16 key length,
-/// key, record header, value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
+/// The encoding of a partition's transaction record (`Register`) in the journal and in the backend, little-endian: u8
+/// format (1), version, list of entries. Each list starts with a u32 count.
+///
+/// An entry has a list of expectations (u16 key length, key, version) and a list of writes (u16 key length, key, record
+/// header, value). A version is u64 ballot counter, u32 ballot node, u64 sequence.
 enum RegisterCodec {
     private static let format: UInt8 = 1
-    /// The length of the shortest expectation, and of the shortest write.
+    /// The minimum encoded size of an expectation or a write.
     private static let minimumElementBytes = 23
 
     static func encode(_ register: Register) -> [UInt8] {
@@ -40,8 +42,8 @@ enum RegisterCodec {
         }
     }
 
-    /// Decodes a transaction record. Returns `nil` if the bytes are not exactly one transaction record, or a record
-    /// does not match its checksum.
+    /// Decodes a transaction record. Returns `nil` if the bytes are not exactly one transaction record, or if one of
+    /// its writes does not match its checksum.
     static func decode(_ bytes: UnsafeRawBufferPointer) -> Register? {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt8.self) == format, let version = version(&reader),

@@ -37,7 +37,8 @@ package final class BackendChanger: Sendable {
         package var isIdle = false
         /// Returns the names of the node's metadata entries, excluding the entries that the storage layer owns.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
-        /// Describes the leftover store in a directory, if any; see `DataDirectory.removeLeftovers`.
+        /// Returns the store in the given directory that an earlier change left behind, if any; see
+        /// `DataDirectory.removeLeftovers`.
         package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.
         package var notify: @Sendable (BackendChange) -> Void = { _ in }
@@ -91,7 +92,7 @@ package final class BackendChanger: Sendable {
     /// The backend that is currently in use.
     package var current: Choice { state.look { $0.current } }
 
-    /// The latest change, which may have ended.
+    /// The status of the latest change, which may have finished or failed.
     package var change: BackendChange? { state.look { $0.change } }
 
     /// Starts a thread that performs the pending change and any later ones, until `stop` is called or the backend is
@@ -108,12 +109,14 @@ package final class BackendChanger: Sendable {
         thread.locked { $0.take()?.join() }
     }
 
-    /// Requests a compaction, or the immediate retry of a failed conversion. Ignored while a change is running.
+    /// Requests a compaction, or the immediate retry of a failed conversion. Ignored while a change is running, and if
+    /// the latest change already has this `id`.
     package func compact(id: UInt64) {
         state.update { state in
             guard state.change?.id != id, state.change?.state != .running else { return }
             let target = state.target ?? state.current
-            // A conversion that failed in its second copy already runs on the new backend.
+            // Keep the original source name when retrying a conversion. If its second copy failed, `current` is already
+            // the new backend.
             let from = (state.target == nil ? nil : state.change?.from) ?? state.current.name
             (state.target, state.change) = (target, BackendChange(id: id, from: from, to: target.name))
         }
@@ -169,7 +172,8 @@ package final class BackendChanger: Sendable {
     /// Copies the data to its other location (the staging directory or the data directory), and deletes it from the
     /// current location.
     private func move(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError) {
-        // After a switch with an unknown outcome, the other location must not be touched.
+        // If an earlier switch to a copy has an unknown outcome, the next start may use the other location, so that
+        // location must not be touched.
         guard try !backend.dropCopy().isNeeded else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
         }
@@ -187,7 +191,9 @@ package final class BackendChanger: Sendable {
         try discard(previous)
     }
 
-    /// Ends a change whose target is the store that is already in use.
+    /// Handles a change whose target turns out to be the store that is already in use, because the backend's options
+    /// fix the store's location. Completes the change if only the second copy remained.
+    /// - Throws: `.unsupported` if the first copy has not been made.
     private func stayOnNamedStore() throws(StorageError) {
         guard directory.awaitsSecondCopy else {
             throw StorageError(
@@ -215,7 +221,8 @@ package final class BackendChanger: Sendable {
         do throws(StorageError) {
             if let isEmpty = try inspect(ownership, of: target) {
                 isOwn = true
-                // Wipe the records of an interrupted copy, because some may have been deleted from the source since.
+                // Wipe the records of an interrupted copy, because some may have been deleted from the source since the
+                // interruption.
                 if !isEmpty { try copy.apply((0..<settings.partitions).map { .wipe(PartitionID(UInt16($0))) }) }
                 try ownership.claim(for: directory.identity)
                 return copy
@@ -232,8 +239,8 @@ package final class BackendChanger: Sendable {
     /// - Returns: whether the store is empty, or `nil` if it is the store that is in use.
     /// - Throws: `.foreign` if the store has data that is not from an interrupted copy.
     private func inspect(_ ownership: StoreOwnership, of target: Choice) throws(StorageError) -> Bool? {
-        // The source is checked first. If the source has already served, a target that has not served cannot be the
-        // same store.
+        // Read the source's state first. If a node has served from the source, and afterwards the target shows that no
+        // node has served from it, the two cannot be the same store.
         let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).content().hasServed
         let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }
@@ -283,7 +290,8 @@ package final class BackendChanger: Sendable {
 
     private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
         if !directory.currentMarker.isStaged {
-            // The second copy will be as large as the first, and can use the space that the original frees.
+            // Check that the second copy will fit. It will be as large as the first copy, and can use the space that
+            // deleting the original frees.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
             try space.require(size - min(size, backend.statistics().bytesOnDisk))
         }

@@ -20,13 +20,13 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     private struct Writing {
         var copy: LiveCopy?
-        /// The error that stopped `copy` from tracking the backend's writes.
+        /// The error that aborted `copy`, which no longer receives the backend's writes.
         var copyFailure: StorageError?
-        /// The error after a switch with an unknown outcome. The next start may open either copy, so neither may be
-        /// modified.
+        /// The error of a switch to the copy whose outcome is unknown. The next start may open either the backend or
+        /// the copy, so neither may be modified.
         var poison: StorageError?
         /// Whether the latest batch completed a flush. Initially `false` unless the backend is idle, because a crash
-        /// may have torn a batch, and only the next complete flush repairs that.
+        /// may have left a batch partly applied, and only the next complete flush repairs such a batch.
         var isBetweenFlushes: Bool
         var permittedLevel = 0
     }
@@ -43,8 +43,9 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// - Parameters:
     ///   - changesType: whether a backend of another type will take over. Until then, batches are reported as not
     ///     atomic, because a flush that was planned for this backend may reach the new backend.
-    ///   - isIdle: whether no flush is pending or will begin before the change is complete.
-    ///   - level: the `ClusterLevel` whose formats the data directory permits.
+    ///   - isIdle: whether the caller guarantees that no flush is pending, and that none will begin before the change
+    ///     is complete.
+    ///   - level: returns the cluster version (`ClusterLevel`) whose formats the data directory permits.
     init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
         var capabilities = backend.capabilities
         if changesType { capabilities.atomicBatches = false }
@@ -106,8 +107,9 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    /// The value of `UpgradableBackend.gainsFromMigration` at the last call of `statistics`. It is cached so that
-    /// heartbeats need no disk read.
+    /// Whether a compaction would move the data to a better disk format: the value of
+    /// `UpgradableBackend.gainsFromMigration` at the last call of `statistics`. It is cached so that heartbeats need no
+    /// disk read.
     package var gainsFromMigration: Bool { cachedGainsFromMigration.load(ordering: .relaxed) }
 
     /// Applies the batch to the backend and to any copy in progress. A failure in the copy aborts the copy, but does
@@ -154,7 +156,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         try current.destroy()
     }
 
-    // MARK: Changing
+    // MARK: Switching to a copy
 
     /// Registers a function to call before the backend is closed or destroyed.
     /// - Parameter stop: must end all use of the methods below before it returns.
@@ -166,8 +168,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         try exclusively { (writing.copy, writing.copyFailure) = (copy, nil) }
     }
 
-    /// Closes the copy and continues with the result of `open`. Batches are still applied to the backend while the copy
-    /// is closed.
+    /// Closes the copy's backend and replaces it with the result of `open`. Batches are still applied to the backend in
+    /// use while the copy is closed.
     func reopenCopy(_ open: () throws(StorageError) -> any StorageBackend) throws(StorageError) {
         try withCopy { $0.detach() }.close()
         let reopened = try open()
@@ -197,8 +199,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     /// Completes a verified copy and makes it the backend in use.
     /// - Parameter commit: durably records the switch. If it throws `.poisoned`, the switch may have been recorded.
-    /// - Returns: the previous backend, which is no longer in use; `nil` if the switch is not possible yet, as during a
-    ///   flush.
+    /// - Returns: the previous backend, which is no longer in use; `nil` if the switch is not possible yet, for example
+    ///   during a flush.
     func switchToCopy(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {

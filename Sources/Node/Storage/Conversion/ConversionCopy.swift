@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Copies and verifies the data of one conversion between two open backends.
+/// Copies the data of a stopped node from one open backend to another, and verifies the copy.
 struct ConversionCopy {
     private let old: any StorageBackend
     private let new: any StorageBackend
@@ -33,9 +33,9 @@ struct ConversionCopy {
         digests = [PartitionDigest?](repeating: nil, count: partitions)
     }
 
-    /// Copies every record that has not been copied yet. Each batch ends with a progress record. After a crash, the
-    /// progress record never claims more than was copied, because it is applied in a separate, later batch if batches
-    /// are not atomic.
+    /// Copies every record that has not been copied yet, and saves the progress with each batch. The saved progress is
+    /// never ahead of the copied records, even after a crash: if the new backend's batches are not atomic, the progress
+    /// is saved in a separate, later batch.
     mutating func records() throws(StorageError) {
         var (partition, after) = try savedProgress()
         summary.wasResumed = partition > 0 || after != nil
@@ -61,7 +61,7 @@ struct ConversionCopy {
         try apply([], reaching: (partitions, nil))
     }
 
-    /// Copies the metadata of the node and the storage. The checkpoint is written last.
+    /// Copies the metadata of the node and of the storage layer. The checkpoint is written last.
     mutating func metadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
         for partition in 0..<partitions {
             let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
@@ -79,7 +79,8 @@ struct ConversionCopy {
         written.append(last)
     }
 
-    /// Returns the operations that store a partition's metadata, except for its digest.
+    /// Returns the operations that store a partition's state and transaction record: all of its metadata except the
+    /// digest.
     static func stateAndRegister(
         of partition: PartitionID, in backend: any StorageBackend
     ) throws(StorageError) -> [StorageOperation] {
@@ -88,11 +89,11 @@ struct ConversionCopy {
         return try state + BackendRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
-    /// Returns the stored digest, or the digest of the records if the stored digest is unreadable. Returns `nil` if
-    /// there is neither a stored digest nor a record.
+    /// Returns the encoded digest to store in the new backend: the old backend's stored digest, or the digest of the
+    /// records if the stored digest is unreadable. Returns `nil` if there is neither a stored digest nor a record.
     ///
-    /// A digest that differs from the records is kept, because it is the evidence that makes the node quarantine the
-    /// replica.
+    /// A stored digest that differs from the records is copied unchanged, because the node needs that mismatch to
+    /// detect the corruption and quarantine the replica.
     private mutating func digestBytes(of partition: Int, _ scope: MetadataScope) throws(StorageError) -> [UInt8]? {
         let wanted = try wantedDigest(of: partition)
         let bytes = try old.metadata(scope, StorageCheckpoint.digestName)
@@ -103,7 +104,7 @@ struct ConversionCopy {
         return stored == nil ? DigestCodec.encode(wanted) : bytes
     }
 
-    /// The digest of the records in the old backend.
+    /// Returns the digest of the partition's records in the old backend.
     private mutating func wantedDigest(of partition: Int) throws(StorageError) -> PartitionDigest {
         if let digest = digests[partition] { return digest }
         let digest = try digest(of: old, partition) { _ in }

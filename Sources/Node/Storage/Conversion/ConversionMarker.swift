@@ -1,13 +1,13 @@
 import KVProtocols
 
 /// The content of the marker file `.kv/converting`: the source, the target and the state of a conversion. The file
-/// stays in the new directory until the converted data is complete and in use, so that no other conversion is resumed
-/// there.
+/// stays in the new directory until the converted data is complete and in use, so that a different conversion cannot
+/// mistake the partial copy for its own and resume it.
 struct ConversionMarker: Equatable {
-    /// The identity of the data, which survives the conversion.
+    /// The random ID of the data directory, which the converted directory keeps.
     var identity: UInt64
-    /// The journal position that the data includes. If a node has since run on the old data, that data has a higher
-    /// position.
+    /// The journal position up to which the source's data is copied. If a node runs on the source afterwards, the
+    /// source's position becomes higher.
     var position: UInt64
     var sourceType: String
     var targetType: String

@@ -18,7 +18,8 @@ struct CopyDigests {
     }
 
     /// Updates the digests for a batch. Must be called before `copy` applies the batch.
-    /// - Parameter isCounted: whether the key has been read back. Other keys are added when they are read back.
+    /// - Parameter isCounted: returns whether a key has been read back, and is therefore part of the digests. Other
+    ///   keys are added when they are read back.
     mutating func follow(
         _ batch: [StorageOperation], in copy: any StorageBackend, isCounted: (Key, PartitionID) -> Bool
     ) throws(StorageError) {

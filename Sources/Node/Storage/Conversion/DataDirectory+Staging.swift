@@ -1,9 +1,13 @@
 import KVProtocols
 
 /// The two locations of a backend's files while a running node rewrites them: the data directory itself, and
-/// `.kv/staging`. The directory's marker file records which location holds the data, so replacing the marker is the
-/// only step that must be atomic. Any files in the other location are leftovers. If the backend's options specify the
-/// store, it cannot be copied back, so the backend's files stay in `.kv/staging`.
+/// `.kv/staging`. The first copy takes the data to `.kv/staging`, and the second copy takes it back.
+///
+/// The directory's marker file records which location holds the data, so replacing the marker is the only step that
+/// must be atomic. Any backend files in the other location are leftovers.
+///
+/// If the backend's options fix the store's location, there is no second store to copy to, so the backend's files stay
+/// in `.kv/staging`.
 extension DataDirectory {
     static let stagingName = "staging"
     private static let finalName = ".kv-final"
@@ -26,7 +30,7 @@ extension DataDirectory {
 
     /// Whether the data is in the staging directory, and has yet to be copied back.
     package var awaitsSecondCopy: Bool {
-        // If the directory cannot be listed, the attempt to copy reports the error.
+        // If the directory cannot be listed, the result is `true`, and the second copy then reports the error.
         currentMarker.isStaged && (try? disk.names(in: stagingPath))?.contains(Self.finalName) != true
     }
 
@@ -62,7 +66,8 @@ extension DataDirectory {
             try remove(leftover)
             try disk.syncDirectory(path)
         }
-        // The backend's marker is removed last, because it stops another backend from adopting the files.
+        // The backend's marker files (`.backend*`) are removed last, because they stop another backend from adopting
+        // the remaining files.
         for name in try disk.names(in: path).filter(isBackendMarker) { try removeTree("\(path)/\(name)") }
         try disk.syncDirectory(path)
     }
@@ -108,14 +113,16 @@ extension DataDirectory {
             .requireNoNameConflicts(for: files, created: disk.names(in: copyPath))
     }
 
-    /// Moves a complete and closed copy to the unused location. Only a complete copy is moved, so that other tools
-    /// never find a partial database there.
+    /// Moves a complete and closed copy to the location that does not hold the live data. A first copy is already
+    /// there, in the staging directory. A second copy moves to the data directory only when it is complete, so that
+    /// other tools never find a partial database there.
     /// - Returns: the path of that location.
     func moveCopyToUnusedLocation(_ files: BackendFiles) throws(StorageError) -> String {
         guard currentMarker.isStaged else { return stagingPath }
         try requireNoNameConflicts(forCopyIn: secondCopyPath, of: files, replacing: files)
         let names = try disk.names(in: secondCopyPath)
-        // The backend's marker is moved first, because it identifies the other files as leftovers after a crash.
+        // The backend's marker files (`.backend*`) are moved first, because they identify the other files as leftovers
+        // after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
             for name in group { try disk.rename("\(secondCopyPath)/\(name)", to: "\(path)/\(name)") }
             try disk.syncDirectory(path)

@@ -5,9 +5,9 @@ extension StorageConversion.Place {
     /// by partition and key, in pages of up to 1,000 records or 16 MiB. Records that are only in the journal are first
     /// flushed to the backend. A transaction that the node knows to have taken effect is included completely, and any
     /// other transaction is omitted completely.
-    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if the directory holds no such data or is
-    ///   partly moved aside, `.unsupported` for a backend that is not durable, `.damaged` if a record fails
-    ///   verification, the backend's errors as `StorageError`, and the errors of `body`.
+    /// - Throws: `.inUse` while a node runs in the directory, `.foreign` if the directory holds no data of this backend
+    ///   type or some of its files have been moved aside, `.unsupported` for a backend that is not durable, `.damaged`
+    ///   if a record fails verification, the backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
         try drainJournal(partitions, disk)
@@ -29,11 +29,11 @@ extension StorageConversion.Place {
 }
 
 private enum DirectoryRecords {
-    /// The writes of chosen transactions that this member has not stored yet, in key order.
+    /// Returns the writes of chosen transactions that this member has not stored yet, in key order.
     ///
-    /// A transaction's write is sent only once the transaction is chosen. Every earlier transaction in the transaction
-    /// record is then chosen too. All transactions up to the last one with a stored write have therefore taken effect.
-    /// A newer write of the key from the same leader is equally good proof.
+    /// The leader sends a transaction's writes only once the transaction is chosen, and every earlier transaction in
+    /// the transaction record is then chosen too. All transactions up to the last one with a stored write have
+    /// therefore taken effect. A newer stored version of a written key, from the same leader, proves this as well.
     static func missing(of partition: PartitionID, in backend: any StorageBackend) throws(StorageError) -> [KeyRecord] {
         guard let register = try BackendRegister.register(backend, partition)?.register else { return [] }
         var held: [Key: Version] = [:]
@@ -54,7 +54,8 @@ private enum DirectoryRecords {
         return newest.values.sorted { $0.key < $1.key }
     }
 
-    /// Merges the missing records up to the page's last key into the page.
+    /// Returns the page, merged with the records of `missing` up to the page's last key. Removes the merged records
+    /// from `missing`.
     static func merge(
         _ page: [(key: Key, record: Record)], _ missing: inout ArraySlice<KeyRecord>
     ) -> [(key: Key, record: Record)] {

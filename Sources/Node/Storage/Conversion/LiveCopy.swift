@@ -4,7 +4,7 @@ import KVProtocols
 ///
 /// The steps of the copy alternate with the source's batches and never overlap them. Each batch is repeated in the
 /// target for the keys that have been copied, so the target always equals the source up to the copy's position.
-/// Verification must see the data as a restarted node would, so the owner reopens the target first. Reopening can take
+/// Verification must see the data as a restarted node would, so the caller reopens the target first. Reopening can take
 /// a long time, during which the source continues to apply batches.
 final class LiveCopy {
     /// The size limits of one step. The node cannot flush during a step.
@@ -35,7 +35,8 @@ final class LiveCopy {
         self.limits = limits
     }
 
-    /// Whether further batches must wait until the target is open again.
+    /// Whether the source's batches must wait until the target is open again, because the list of missed changes is
+    /// full.
     var mustPauseBatches: Bool { missed.isFull }
 
     /// Applies `batch` to the target. Must be called after the source has applied it. Metadata is skipped, because

@@ -1,14 +1,14 @@
 import KVProtocols
 
-/// The keys and partitions that changed while a copy was closed. Their records are read from the source afterwards, so
-/// that no value is held in memory.
+/// The keys and partitions that changed in the source of a `LiveCopy` while its target was closed. Their records are
+/// read from the source afterwards, so that no value is held in memory.
 struct MissedChanges {
     private struct Change: Hashable {
         let partition: PartitionID
         let key: Key
     }
 
-    /// The limit for the estimated memory. At the limit, the source's batches must wait for the copy.
+    /// The limit for `bytes`, the estimated memory use. At the limit, the source's batches must wait for the copy.
     private static let limitBytes = 64 << 20
 
     private var wipes: Set<PartitionID> = []
@@ -28,7 +28,8 @@ struct MissedChanges {
         }
     }
 
-    /// The wipes, which must be applied before any later batch, and the keys to copy again, in descending order.
+    /// The changes to repeat in the target: the wipes, which must be applied before any later batch, and the keys to
+    /// copy again, in descending order.
     var work: (wipes: [StorageOperation], keys: [(partition: PartitionID, key: Key)]) {
         let keys = changes.map { (partition: $0.partition, key: $0.key) }
         return (

@@ -11,12 +11,13 @@ struct SpaceCheck {
     private let directory: DataDirectory
     private let reserveBytes: UInt64
 
-    /// Creates a check that protects the disk reserve, except during a compaction.
+    /// Creates a check that keeps the disk reserve free, except during a compaction.
     ///
-    /// A compaction may use the disk reserve. If a backend neither shrinks nor reports its reusable space, a compaction
-    /// is the only way for deletes to make the node accept writes again. The margin in `require` keeps the compaction
-    /// from forcing other writes to use the ballast or the journal's reserve.
-    /// - Parameter reserveBytes: `limits.disk_reserve_bytes`.
+    /// A compaction may use the disk reserve for this reason: if a backend neither shrinks nor reports its reusable
+    /// space, deletes free no space until a compaction, so the node could not otherwise accept writes again. `require`
+    /// still leaves a margin, so that other writes need not use the space that is preallocated for a full disk (the
+    /// ballast file and the journal's reserve).
+    /// - Parameter reserveBytes: the setting `limits.disk_reserve_bytes`.
     init(directory: DataDirectory, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
         let volume = try directory.disk.space(in: directory.path).total
         self.directory = directory

@@ -1,15 +1,16 @@
 public import KVProtocols
 
 /// Copies a stopped node's data, unchanged, into another directory and another backend: records with their versions,
-/// tombstones, promises, identity and the journal's position. The node that opens the new directory continues where it
-/// stopped.
+/// tombstones, promises, identity and the journal's position. In the new directory, the node resumes from the state in
+/// which it was stopped.
 ///
 /// The conversion blocks, and must be used from one thread. After an interruption at any moment, another call with the
 /// same source and target continues after the last durable batch. Until everything has been copied and compared, the
-/// old directory is only read. It is then marked as converted and can no longer be opened, because two nodes with one
-/// identity could revoke each other's promises.
+/// old directory is only read. The old directory is then marked as converted and can no longer be opened, because two
+/// nodes with one identity could break each other's promises.
 public struct StorageConversion {
-    /// A data directory, and how to open the backend in it.
+    /// The source or target of a conversion: the path of a data directory, the type of its backend, and a function that
+    /// opens the backend.
     public struct Place {
         public var path: String
         public var type: String
@@ -24,7 +25,8 @@ public struct StorageConversion {
         }
     }
 
-    /// The progress of a conversion. `total` is the backend's own estimate.
+    /// The progress of a conversion. `records` is the number of records handled so far in this stage, and `total` is
+    /// the source backend's estimate of the number of records.
     public struct Progress: Hashable, Sendable {
         public enum Stage: String, Hashable, Sendable { case copying, comparing }
 
@@ -40,9 +42,10 @@ public struct StorageConversion {
         public var bytes: UInt64
         /// Whether an interrupted conversion was resumed.
         public var wasResumed: Bool
-        /// The number of partitions whose records did not match the old directory's digest, because some records were
-        /// missing from its disk or had reappeared. The new directory keeps that digest as evidence. Only an unreadable
-        /// digest is replaced with the digest of the actual records.
+        /// The number of partitions whose records did not match the digest stored in the old directory, because some
+        /// records were missing from its disk or had reappeared. The new directory keeps the stored digest, so that the
+        /// node still detects the corruption. Only an unreadable digest is replaced with the digest of the actual
+        /// records.
         public var inconsistentPartitions = 0
     }
 
@@ -140,8 +143,8 @@ public struct StorageConversion {
         do throws(StorageError) {
             new = try target.open(partitions)
         } catch {
-            // Keep the directory usable for another backend. A failure to do so is ignored, because the error to report
-            // is why this backend did not open.
+            // Keep the directory usable for another backend. An error in this cleanup is ignored, so that the caller
+            // sees why this backend did not open.
             if !isResumed { do { try DataDirectory.abandonConversion(into: target.path, disk) } catch {} }
             throw error
         }
@@ -164,7 +167,8 @@ public struct StorageConversion {
         } catch {
             try new.close()
             guard !isResumed, !wasEmpty || error.code == .foreign else { throw error }
-            // The next attempt must not count as resumed, because it would then adopt the store's data.
+            // Remove the conversion's files, so that the next attempt is not treated as resumed. A resumed conversion
+            // would adopt the data that the store already holds.
             for name in try disk.names(in: target.path) where !earlierNames.contains(name) {
                 try removeTree("\(target.path)/\(name)")
             }
@@ -217,8 +221,8 @@ public struct StorageConversion {
 extension StorageConversion.Place {
     /// Flushes the whole journal to the backend, and stops cleanly as a node would.
     func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
-        // A directory that is partly moved aside may already lack its marker. Such a directory passes this check, so
-        // that opening it below fails with a message that explains the remedy.
+        // A directory whose content is partly moved aside (see `DataDirectory.setAside`) may already lack its marker.
+        // Such a directory passes this check, so that opening it below fails with a message that explains the remedy.
         let isHalfSetAside = try DataDirectory.isBeingSetAside(path, disk)
         let storedBackendType = try DataDirectory.storedBackendType(of: path, disk)
         guard isHalfSetAside || storedBackendType == type else {
@@ -236,7 +240,7 @@ extension StorageConversion.Place {
                     path: path)
             }
             let seed = try StorageOpening.checkpoint(of: backend)?.seed ?? 0
-            // No entries will be appended, so a small segment with space for the header is enough.
+            // No entries will be appended, so a small journal segment with space for the header is enough.
             storage = try NodeStorage(
                 directory: directory, backend: backend, partitions: partitions,
                 settings: NodeStorage.Settings(seed: seed, segmentBytes: 64 << 10), driver: .threads, notify: { _ in })

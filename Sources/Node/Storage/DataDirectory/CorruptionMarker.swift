@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Records in a data directory that its backend is unusable. A marker is needed because the startup checks may not
-/// detect the same fault. The marker files are in `.kv`, and are moved aside with the data.
+/// Records in a data directory that its backend is unusable. A marker is needed because the checks at the next start
+/// may not detect the same fault. The marker files are in `.kv`, and move with the data when it is quarantined.
 package struct CorruptionMarker: Sendable {
     private static let reasonName = "corrupt"
     private static let crashesName = "crashes"
@@ -14,10 +14,11 @@ package struct CorruptionMarker: Sendable {
 
     private var kvDirectory: String { "\(directory)/.kv" }
     package var reasonPath: String { "\(kvDirectory)/\(Self.reasonName)" }
-    /// A signal handler appends one byte to this file for each crash during a backend write.
+    /// The path of the file that counts crashes. A signal handler appends one byte to it for each crash during a
+    /// backend write.
     package var crashesPath: String { "\(kvDirectory)/\(Self.crashesName)" }
 
-    /// The first 4 KiB of the recorded reason; `nil` if there is none.
+    /// Returns the first 4 KiB of the recorded reason why the backend is unusable; `nil` if there is none.
     package func reason() throws(StorageError) -> String? { try text(reasonPath) }
 
     package func crashes() throws(StorageError) -> Int { try text(crashesPath)?.utf8.count ?? 0 }
@@ -31,7 +32,7 @@ package struct CorruptionMarker: Sendable {
         if try crashes() > 0 { try disk.remove(crashesPath) }
     }
 
-    /// The subdirectories that hold data moved aside because of corruption.
+    /// Returns the paths of the subdirectories that hold data moved aside because of corruption.
     package func quarantinedDirectories() throws(StorageError) -> [String] {
         var found: [String] = []
         for name in try disk.names(in: directory) where name.hasPrefix(DataDirectory.oldPrefix) {

@@ -2,9 +2,9 @@ import KVProtocols
 
 /// The marker files of the source and target directories, during and after a conversion.
 ///
-/// The target's `.kv` contains `converting` until all data is copied and verified. Until then, the target has no
-/// backend marker and cannot be opened. Afterwards, the source's `.kv` contains `converted`, because both directories
-/// have the same identity and only one may continue.
+/// The target's `.kv` contains the file `converting` until all data is copied and verified. Until then, the target
+/// lacks its marker file `.kv/backend` and cannot be opened. Afterwards, the source's `.kv` contains the file
+/// `converted`, because both directories have the same identity and only one may be used.
 extension DataDirectory {
     static let convertingName = "converting"
     static let convertedName = "converted"
@@ -17,8 +17,8 @@ extension DataDirectory {
             path: path)
     }
 
-    /// The directory to which the data was converted; `nil` if the data has not been converted, or `path` does not
-    /// exist.
+    /// Returns the path of the directory to which the data was converted; `nil` if the data has not been converted, or
+    /// `path` does not exist.
     static func successor(of path: String, _ disk: any StorageDisk) throws(StorageError) -> String? {
         guard try kvFileNames(in: path, disk).contains(convertedName) else { return nil }
         return try readText("\(path)/.kv/\(convertedName)", disk)
@@ -49,7 +49,8 @@ extension DataDirectory {
     }
 
     /// Creates the target directory of a conversion, or reuses it if the same conversion was interrupted there.
-    /// - Parameter note: identifies the data and its state. An interrupted conversion of anything else is not resumed.
+    /// - Parameter note: identifies the source data and its state. An interrupted conversion with a different marker is
+    ///   rejected.
     /// - Returns: the directory's lock, and whether an interrupted conversion was resumed.
     static func beginConversion(
         into path: String, note: ConversionMarker, _ disk: any StorageDisk

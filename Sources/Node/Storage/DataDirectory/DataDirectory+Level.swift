@@ -3,8 +3,9 @@ public import KVProtocols
 /// The content of a data directory's marker file, `.kv/backend`: the identity of the data, and the information that a
 /// binary needs to read the data.
 ///
-/// The first line has the cluster level (`ClusterLevel`), or format 1 for level 5. A binary that does not know the
-/// level rejects the directory. Otherwise it would mistake records in newer formats for corrupt ones, and repair them.
+/// The first line contains a format number, which is the cluster version (`ClusterLevel`), except that cluster version
+/// 5 is written as 1. A binary that does not support the cluster version rejects the directory. Otherwise the binary
+/// would mistake records in newer formats for corrupt ones, and repair them.
 struct DirectoryMarker: Hashable {
     var type: String
     var identity: UInt64
@@ -50,8 +51,8 @@ struct DirectoryMarker: Hashable {
 }
 
 extension DataDirectory {
-    /// The highest level whose formats the data in `path` may have. This takes no lock, because the level never
-    /// decreases.
+    /// Returns the highest cluster version whose formats the data in `path` may have. This takes no lock, because the
+    /// version never decreases.
     /// - Throws: `.io` if there is no marker, `.damaged` or `.foreign` if the marker can't be parsed.
     package static func level(of path: String) throws(StorageError) -> Int {
         try marker("\(canonicalPath(of: path))/.kv/\(markerName)", SystemDisk()).level
@@ -59,12 +60,13 @@ extension DataDirectory {
 }
 
 extension NodeStorage {
-    /// The highest level whose formats may be written to the data directory. `raise(to:)` raises it.
+    /// The highest cluster version whose formats may be written to the data directory. `raise(to:)` raises it.
     public var level: Int { raisedLevel ?? directory.level }
 
-    /// Allows the formats of a higher level in the data directory. From then on, older binaries reject the directory.
-    /// Blocks until the change is durable. Has no effect if the directory already has the level.
-    /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that level's formats may be stored.
+    /// Allows the formats of a higher cluster version, `level`, in the data directory. From then on, older binaries
+    /// reject the directory. Blocks until the change is durable. Has no effect if the directory already has that
+    /// cluster version or a higher one.
+    /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that version's formats may be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
         try directory.ballast.retryingOnFullDisk { () throws(StorageError) in

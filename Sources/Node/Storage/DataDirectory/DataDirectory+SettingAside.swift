@@ -6,7 +6,8 @@ extension DataDirectory {
     /// The name of the set-aside marker: a file in `.kv` that exists while the content is being moved aside. It
     /// contains the name of the destination directory.
     static let setAsideMarkerName = "set-aside"
-    /// The name of a file in `.kv` that lists the `ForeignEntries` that must not be moved, separated by slashes.
+    /// The name of a file in `.kv` that lists the `ForeignEntries` that must not be moved. Their names are separated by
+    /// slashes.
     private static let keptListName = "kept"
     static let oldPrefix = ".kv-old-"
     private static let maximumOldDirectories = 1_000
@@ -17,10 +18,9 @@ extension DataDirectory {
         try storedBackendType(of: canonicalPath(of: path), SystemDisk())
     }
 
-    /// Moves the directory's whole content, including its journal and identity, into a subdirectory
-    /// `.kv-destination-TYPE`, so that a node can start empty in the directory. The subdirectory is a complete data
-    /// directory, which a node can open with the old backend type. Mount points and other nodes' directories are not
-    /// moved.
+    /// Moves the directory's whole content, including its journal and identity, into a subdirectory `.kv-old-TYPE`, so
+    /// that a node can start empty in the directory. The subdirectory is a complete data directory, which a node can
+    /// open with the old backend type. Mount points and other nodes' directories are not moved.
     ///
     /// A crash leaves the directory unchanged or partly moved. If it is partly moved, `isBeingSetAside` returns `true`
     /// until the next `setAside` or `DataDirectory(path:backendType:)` has moved the rest. Costs one rename for each
@@ -83,14 +83,14 @@ extension DataDirectory {
                 return nil
             }
         } catch  where error.code == .io {
-            // The directory is missing or unusable. If it cannot be created either, the later attempt to open it
-            // reports the reason.
+            // The directory is missing or unusable, so report that it holds no data. If the directory cannot be
+            // created, the later attempt to open it reports the reason.
             return nil
         }
         return try marker("\(kvDirectory)/\(markerName)", disk).type
     }
 
-    /// Throws if the directory's data is partly moved aside. For callers that need to read the data.
+    /// Throws if the directory's data is partly moved aside. Callers that need to read the data must check this.
     static func rejectHalfSetAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard try isBeingSetAside(path, disk) else { return }
         let destination = try setAsideDestination(path, disk)
@@ -164,7 +164,8 @@ extension DataDirectory {
         for entry in try disk.names(in: path).sorted() where isContent(entry) && !kept.contains(entry) {
             try disk.rename("\(path)/\(entry)", to: "\(destination)/\(entry)")
         }
-        // Move the directory's marker file last. Without it, the remaining entries would have no known owner.
+        // Move the directory's marker file last, because it identifies the backend that the remaining entries belong
+        // to.
         let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
         for entry in entries where try disk.names(in: kvDirectory).contains(entry) {
             for directory in [destination, path] { try disk.syncDirectory(directory) }

@@ -16,7 +16,7 @@ public final class DataDirectory: Sendable {
     public let backendType: String
     /// A random number chosen when the directory was created.
     public let identity: UInt64
-    /// The cluster level that a binary needed to read the data when the directory was opened.
+    /// The cluster version that a binary had to support to read the data, as of when the directory was opened.
     public let level: Int
     /// Whether the directory had no data and was initialized when it was opened.
     public let isNew: Bool
@@ -25,7 +25,8 @@ public final class DataDirectory: Sendable {
     let disk: any StorageDisk
     private let lock: any StorageLock
     private let mark: Mutex<DirectoryMarker>
-    /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
+    /// The lock that is held while the marker file is written. It is separate from `mark`, so that readers of `mark`
+    /// never wait for the disk.
     private let markerWriteLock = Mutex(())
 
     /// Opens the directory, or creates it (mode 0700, with missing parents). The path may be or contain a symbolic
@@ -98,14 +99,15 @@ public final class DataDirectory: Sendable {
 
     var journal: JournalDirectory { JournalDirectory(disk: disk, path: "\(path)/.kv/journal") }
 
-    /// Whether a node's storage has been opened here.
+    /// Whether the journal has any segments, which means that a node's storage has been opened in this directory.
     package func hasJournal() throws(StorageError) -> Bool {
         try journal.names().contains { SegmentHeader.number(of: $0) != nil }
     }
 
     var currentMarker: DirectoryMarker { mark.locked { $0 } }
 
-    /// The current level, including any raises since the directory was opened.
+    /// The directory's current cluster version. Unlike `level`, it includes any increase since the directory was
+    /// opened.
     package var currentLevel: Int { currentMarker.level }
 
     /// Changes the marker. May be called from any thread. `write` must durably replace the file at the given path.
@@ -123,8 +125,8 @@ public final class DataDirectory: Sendable {
     /// Releases the lock, so that other processes can open the directory. Repeating the call is harmless.
     public func release() { lock.release() }
 
-    /// Creates the directory if it is missing. Syncs its parent in either case, because an earlier creator may not have
-    /// made the directory entry durable.
+    /// Creates the directory if it is missing. Syncs its parent in either case, because the process that created the
+    /// directory may not have made the directory entry durable.
     static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         let parentPath = parentDirectory(of: path)
         switch try disk.makeDirectory(path) {
@@ -134,8 +136,8 @@ public final class DataDirectory: Sendable {
             do {
                 try disk.syncDirectory(parentPath)
             } catch  where error.code == .readOnly {
-                // A parent directory without read permission belongs to another user, who is responsible for making the
-                // directory entry durable.
+                // Ignore the error. A parent directory without read permission belongs to another user, who is
+                // responsible for making the directory entry durable.
             }
         case .parentMissing:
             guard parentPath != path else { throw StorageError(.io, "cannot create the directory", path: path) }

@@ -8,7 +8,7 @@ import KVProtocols
 enum BackendRegister {
     private static let partBytes = 512 << 10
     /// An upper bound for the number of parts. It is never exceeded, because a transaction record holds at most
-    /// `transactionBytes`, one more transaction, and their keys.
+    /// `transactionBytes` of transactions, plus one more transaction, plus their keys.
     private static let maximumParts = 256
 
     static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }
@@ -16,7 +16,8 @@ enum BackendRegister {
     /// The number of parts of a transaction record with this encoded length.
     static func parts(of length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
 
-    /// The operations that store a transaction record, replacing a record that has `former` parts.
+    /// Returns the operations that store a transaction record. They also delete any surplus parts of the previous
+    /// record, which has `former` parts.
     static func operations(_ partition: PartitionID, _ register: Register, former: Int) -> [StorageOperation] {
         let bytes = RegisterCodec.encode(register)
         let count = parts(of: bytes.count)
@@ -29,8 +30,8 @@ enum BackendRegister {
         }
     }
 
-    /// The names and values of all parts; empty if there is no transaction record.
-    /// - Throws: `.damaged`, and the errors of `metadata`.
+    /// Reads the names and values of all parts of a partition's transaction record; empty if there is none.
+    /// - Throws: `.damaged`, and the errors of the backend's `metadata`.
     static func read(
         _ backend: any StorageBackend, _ partition: PartitionID
     ) throws(StorageError) -> [(name: String, bytes: [UInt8])] {

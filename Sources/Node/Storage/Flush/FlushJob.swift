@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Writes one generation of the overlay to the backend.
+/// Writes one generation of the overlay (one set of changes from the in-memory write buffer) to the backend.
 ///
 /// The order is: wipes; then, for each partition, its transaction record, its puts and purges sorted by key, its state
 /// and its digest; then the node's metadata; and last the checkpoint. If a crash leaves any part of this without the
@@ -8,20 +8,20 @@ import KVProtocols
 /// the same content.
 struct FlushJob: Sendable {
     let generation: OverlayGeneration
-    /// The digests of the touched partitions, as of `checkpoint.position`.
+    /// The digests of the changed partitions, by partition index, as of `checkpoint.position`.
     let digests: [Int: PartitionDigest]
-    /// The highest versions ever put into the touched partitions.
+    /// For each changed partition, the highest version that was ever stored in it.
     var newest: [Int: Version] = [:]
-    /// For each transaction record that this generation replaces, the maximum number of parts that it has in the
-    /// backend.
+    /// For each partition whose transaction record this generation replaces, the maximum number of parts that the old
+    /// record has in the backend; see `BackendRegister`.
     var registerParts: [Int: Int] = [:]
     let checkpoint: StorageCheckpoint
     /// The manifest, which is stored before anything else.
     var manifest: StorageManifest?
     let limits: Limits
-    /// Whether the disk was full. Deletes are then applied first, because they free space that other operations need.
+    /// Whether deletes must be applied first, because the disk was full and they free space that other operations need.
     var deletesFirst = false
-    /// The size from which a metadata value is assumed to be a part of a large transaction record.
+    /// The size at or above which a metadata value is assumed to be a part of a large transaction record.
     var largeMetadataBytes = Reserves.standardUnit
     /// Whether `applyDeletes` has completed.
     private var hasDeleted = false
@@ -37,7 +37,7 @@ struct FlushJob: Sendable {
         self.limits = limits
     }
 
-    /// The limits of one `apply`.
+    /// The size limits of one batch.
     struct Limits: Sendable {
         var operations = BackendLoad.batchOperations
         var bytes = BackendLoad.batchBytes
@@ -47,11 +47,12 @@ struct FlushJob: Sendable {
 
     /// Applies the whole job. The call may be repeated after any error, because every operation specifies an end result
     /// that does not depend on the previous state.
-    ///
-    /// `pause` is called between batches with the number of operations in the previous batch, and returns the limits of
-    /// the next batch. `freeBallast` is called when the disk is full, with the error and whether the batch contains
-    /// values. If `freeBallast` frees space, the batch is applied again.
-    /// - Throws: the errors of `apply`.
+    /// - Parameters:
+    ///   - freeBallast: called when the disk is full, with the error and whether the batch contains values. Returns
+    ///     whether it has freed preallocated space (the ballast), in which case the batch is applied again.
+    ///   - pause: called between batches with the number of operations in the previous batch. Returns the limits of the
+    ///     next batch.
+    /// - Throws: the errors of the backend's `apply`.
     func run(
         _ backend: any StorageBackend, freeBallast: ((StorageError, Bool) -> Bool)? = nil,
         pause: ((Int) -> Limits)? = nil
@@ -70,9 +71,9 @@ struct FlushJob: Sendable {
         for (name, bytes) in generation.node.sorted(by: { $0.key < $1.key }) {
             try batch.add(.metadata(.node, name, bytes), bytes: bytes?.count ?? 0)
         }
-        // The checkpoint asserts that all of this is stored. If a crash may tear a batch, the checkpoint needs its own
-        // batch: some file systems preserve the order of two new names only within one directory, and some not even
-        // there.
+        // The checkpoint asserts that all operations above are stored. If batches are not atomic, the checkpoint
+        // therefore needs its own batch: after a crash, some file systems preserve the order in which two files were
+        // created only within one directory, and some not even there.
         if !backend.capabilities.atomicBatches { try batch.apply() }
         try batch.add(.metadata(.node, StorageCheckpoint.name, checkpoint.bytes), bytes: 0)
         try batch.apply()
@@ -123,8 +124,8 @@ struct FlushJob: Sendable {
         let id = PartitionID(UInt16(partition))
         let changes = generation.partitions[partition]
         if let register = generation.registers[partition] {
-            // The parts come first, so that a batch boundary between two parts does not separate the records from their
-            // digest.
+            // The transaction record's parts come first, so that a batch boundary between two parts does not separate
+            // the partition's records from their digest.
             for part in BackendRegister.operations(id, register, former: registerParts[partition] ?? 1) {
                 try batch.add(part, bytes: part.metadataBytes)
             }
@@ -133,8 +134,8 @@ struct FlushJob: Sendable {
         for item in changes.sorted() where !hasDeleted || !item.value.isDelete {
             let length = item.key.key.bytes.count + item.value.bytes
             if !exchange(&isFirst, with: false), batch.isFull(with: length) {
-                // The batch ends within the partition, so its digest is marked as not matching until the flush is
-                // complete.
+                // The batch ends within the partition, so the stored digest will not match the stored records. Mark it
+                // as invalid until the flush is complete.
                 batch.append(
                     .metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)
             }
@@ -229,8 +230,8 @@ private struct Batch {
 }
 
 extension StorageOperation {
-    /// Whether the operation only consumes space. Deletes free space, and metadata replaces existing data, except for
-    /// the parts of a large transaction record.
+    /// Whether the operation consumes space without freeing any: a put of a value, or a part of a large transaction
+    /// record. Deletes free space, and other metadata replaces existing data.
     fileprivate func holdsValue(_ largeMetadataBytes: Int) -> Bool {
         if case .put(_, _, let record) = self { return !record.isTombstone }
         return metadataBytes >= largeMetadataBytes

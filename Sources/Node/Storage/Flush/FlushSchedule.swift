@@ -1,9 +1,10 @@
-/// Decides when the flusher gets work. Its only source of time is `tick`.
+/// Decides when to start the next flush of buffered writes to the backend. It never reads a clock: the caller passes
+/// the time to `tick`.
 struct FlushSchedule {
     /// The time since the last change after which the storage counts as idle.
     private static let quietMilliseconds: UInt64 = 100
-    /// How long changes accumulate under load. Together with the overlay's limit, this bounds the journal replay after
-    /// a crash.
+    /// How long changes accumulate under load. Together with the size limit of the write buffer (the overlay), this
+    /// bounds the journal replay after a crash.
     private static let accumulationMilliseconds: UInt64 = 5_000
     /// The changes per second at or above which the storage is under load.
     private static let loadedRate: UInt64 = 1_000
@@ -14,13 +15,13 @@ struct FlushSchedule {
     /// The time of the last tick.
     private(set) var nowMilliseconds: UInt64 = 0
     private var dirtySinceMilliseconds: UInt64 = 0
-    /// The value of `appended` before the active generation's first change, which was made at `dirtySinceMilliseconds`.
+    /// The journal position before the first change that no flush has taken yet. That change was made at
+    /// `dirtySinceMilliseconds`.
     private var dirtySincePosition: UInt64 = 0
-    /// The value of `appended` at the last tick. `stagedMilliseconds` is the time of the last tick at which it had
-    /// changed.
+    /// The position of the last appended journal entry, as of the last tick.
     private var appendedAtTick: UInt64 = 0
     private var stagedMilliseconds: UInt64 = 0
-    /// The start time of the current flush. `pausedUntilMilliseconds` is the end of the pause after the last flush.
+    /// The start time of the current flush.
     private var flushSinceMilliseconds: UInt64 = 0
     private var pausedUntilMilliseconds: UInt64 = 0
     /// When the backend's statistics were last requested.
@@ -28,7 +29,7 @@ struct FlushSchedule {
 
     init(flushDelayMilliseconds: UInt64) { self.flushDelayMilliseconds = flushDelayMilliseconds }
 
-    /// Whether the oldest change has waited long enough, and the flusher's pause is over.
+    /// Whether the oldest unflushed change has waited long enough, and the flusher's pause is over.
     var isDue: Bool {
         let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
         return waited >= flushDelayMilliseconds && nowMilliseconds >= pausedUntilMilliseconds

@@ -1,15 +1,16 @@
 import KVProtocols
 
-/// Writes generations to the backend, one at a time, on a dedicated thread.
+/// Flushes buffered writes to the backend on a dedicated thread. Each `FlushJob` writes one generation, which is one
+/// set of changes from the write buffer (the overlay), and the jobs run one at a time.
 ///
-/// `@unchecked Sendable`: only the thread that runs the steps touches `hasEnded`; `thread` is set before `init`
-/// returns; all other mutable state is behind the monitor.
+/// `@unchecked Sendable`: only the thread that calls `step` touches `hasEnded`; `thread` is set before `init` returns;
+/// all other mutable state is protected by the monitor.
 final class FlusherThread: StorageWorker, @unchecked Sendable {
     private struct State {
         /// The job to begin or to retry. A job is retried until it succeeds.
         var job: FlushJob?
-        /// Generations to be freed on this thread, because freeing a hundred thousand records would block the node's
-        /// core.
+        /// The generations to deallocate on this thread, because freeing a hundred thousand records would block the
+        /// node's event loop.
         var discarded: [OverlayGeneration] = []
         var isStopping = false
         var flushed: UInt64 = 0
@@ -19,7 +20,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         /// The urgency of the current flush.
         var urgency = FlushPacing.Urgency.none
         var error: StorageError?
-        /// When the backend received its current batch, in nanoseconds.
+        /// The monotonic time at which the backend received its current batch, in nanoseconds; `nil` between batches.
         var batchSince: UInt64?
         /// The number of consecutive attempts that were blocked by another program's transaction.
         var busyAttempts = 0
@@ -52,7 +53,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private let clock: NodeClock
     private let notify: @Sendable (StorageEvent) -> Void
     private var hasEnded = false
-    /// The flusher's thread; `nil` if the caller runs the steps.
+    /// The flusher's thread; `nil` if the owner calls `step` itself.
     private var thread: WorkerThread?
 
     init(
@@ -73,18 +74,19 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     var commits: CommitTimer.Totals { backend.totals }
 
     /// Returns the backend's cached statistics. They are cached because some backends count every key, and the node's
-    /// core cannot wait for that. Only the first call queries the backend itself. With `refreshing`, later calls
+    /// event loop cannot wait for that. Only the first call queries the backend itself. With `refreshing`, later calls
     /// request new statistics from the flusher's thread.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let known = monitor.update { state in
-            // The first request also creates the ballast.
+            // The first call always sends a request, because the flusher also creates the ballast (the space that is
+            // preallocated for a full disk) when it handles one.
             state.wantsMetrics = state.wantsMetrics || refreshing || state.metrics == nil
             return state.metrics
         }
         return try (known ?? measure()).get()
     }
 
-    /// The job that has not begun, or waits for disk space.
+    /// The job that has not begun yet, or that waits for a retry, for example until the disk has space.
     var waitingJob: FlushJob? { monitor.look { $0.job } }
 
     func start(_ job: FlushJob) {
@@ -124,7 +126,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// Stops the thread after it has completed any current job, or as soon as possible if `abandoning`. Returns the
-    /// position of the last successful flush.
+    /// journal position up to which the last successful flush wrote the backend.
     /// - Throws: the error of the current job.
     func finish(abandoning: Bool) throws(StorageError) -> UInt64 {
         monitor.update { state in
@@ -181,8 +183,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         if case .success(let metrics) = measure() { ballast?.fill(reusable: metrics.bytesReusable) }
     }
 
-    /// Sanitizes a backend's statistics, which may be estimates but decide whether writes are admitted. The node uses
-    /// its own measurement of the free space, and clamps the other values so that no sum overflows.
+    /// Sanitizes a backend's statistics. They may be mere estimates, but the node admits or rejects writes based on
+    /// them. The free space is therefore replaced with the node's own measurement, and the other values are clamped so
+    /// that no sum overflows.
     private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
         var metrics = reported
         if backend.capabilities.durable, let space = ballast?.space { metrics.bytesFree = UInt64(space.freeBytes) }
@@ -190,7 +193,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         metrics.bytesFree = min(metrics.bytesFree, 1 << 62)
         metrics.bytesOnDisk = min(metrics.bytesOnDisk, 1 << 62)
         metrics.bytesReusable = min(metrics.bytesReusable, metrics.bytesOnDisk)
-        // Details become metrics, and one invalid or repeated name would fail the whole scrape.
+        // Each detail is exported as a metric, and one invalid or repeated name would fail the whole scrape.
         var names: Set = ["bytes"]
         metrics.details = metrics.details.filter { detail in
             (try? MetadataScope.validate(name: detail.name)) != nil && names.insert(detail.name).inserted
@@ -208,7 +211,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
             try job.run(backend, freeBallast: freeBallast) { [self] operations in
                 let work = elapsed(since: began)
                 monitor.look { $0.batchSince = nil }
-                // The disk may fill up during a flush, which may take seconds.
+                // Refresh the statistics between batches, because a flush may take seconds, during which the disk may
+                // fill up.
                 if monitor.look({ $0.takeStatisticsRequest() }) { measureAndFill() }
                 rest(after: work, part: operations, of: job.generation.count)
                 began = clock.monotonicNanoseconds()
@@ -234,7 +238,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 return (state.isStopping, 1...FlusherThread.quietAttempts ~= state.busyAttempts)
             }
             if !isQuiet { notify(.flushFailed(error)) }
-            // No other work runs until a flush succeeds, and operators need current statistics to see the reason.
+            // Refresh the statistics here, because no other work runs until a flush succeeds, and operators need
+            // current statistics to see why it fails.
             if monitor.look({ $0.takeStatisticsRequest() }) { measure() }
             return isStopping ? end() : .retryLater
         } catch {
@@ -244,10 +249,10 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Whether to retry the flush after this error. The journal has everything that the backend lacks, and a backend
-    /// keeps working after any transient error. After a failed commit or sync, it reports `.poisoned` instead, which is
-    /// permanent. Corruption is permanent too, but is treated as transient because intact records stay readable; see
-    /// `NodeStorage.isCorrupt`.
+    /// Whether to retry the flush after this error. A retry is safe because the journal has everything that the backend
+    /// lacks, and a backend keeps working after any transient error. After a failed commit or sync, a backend reports
+    /// `.poisoned` instead, which is permanent. Corruption is permanent too, but is treated as transient because intact
+    /// records stay readable; see `NodeStorage.isCorrupt`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
         case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true
@@ -255,16 +260,19 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         }
     }
 
-    /// Frees ballast for a batch that failed because the disk is full. A batch with values may use the ballast too,
-    /// because its last values were accepted before the shortage was known, but it gets only half of the ballast.
+    /// Frees part of the ballast (the space that is preallocated for a full disk) for a batch that failed because the
+    /// disk is full. Returns whether any space was freed.
+    ///
+    /// A batch with values may use the ballast too, because its last values were accepted before the shortage was
+    /// known, but such a batch gets only half of the ballast.
     private func freeBallast(_ error: StorageError, _ holdsValues: Bool) -> Bool {
         guard ballast?.freeSome(keepingHalf: holdsValues) == true else { return false }
         notify(.flushFailed(error))
         return true
     }
 
-    /// Sleeps between two batches, so that the disk is free for the journal. Does so only if a dedicated thread runs
-    /// the steps, because other callers cannot wait.
+    /// Sleeps between two batches, so that the disk is free for the journal. Sleeps only on the dedicated thread,
+    /// because an owner that calls `step` itself cannot wait.
     private func rest(after work: Duration, part: Int, of whole: Int) {
         guard thread != nil, monitor.look({ $0.urgency == .none && !$0.isStopping }) else { return }
         let took = UInt64(max(0, work / .milliseconds(1)))

@@ -4,9 +4,11 @@ import KVProtocols
 /// of every flush.
 ///
 /// 33 bytes, little-endian: u8 format (1), u64 position up to which the backend has every entry of the journal, u64
-/// directory id, u64 digest seed, u32 partitions, u32 reserved. `StoreOwnership` reads the directory id too.
+/// data directory ID, u64 digest seed, u32 number of partitions, u32 reserved. `StoreOwnership` reads the directory ID
+/// too.
 struct StorageCheckpoint: Hashable, Sendable {
-    /// The checkpoint's name in the node's metadata. Names that start with `reservedPrefix` are reserved.
+    /// The checkpoint's name in the node's metadata. Names that start with `reservedPrefix` belong to the storage
+    /// layer.
     static let name = StoreOwnership.checkpointName
     static let reservedPrefix = "storage_"
     /// The names of the state and the digest in a partition's metadata.
@@ -46,8 +48,8 @@ struct StorageCheckpoint: Hashable, Sendable {
 }
 
 /// The encoding of a partition's digest in the backend's metadata: u8 format (1), u8 whether the digest matches the
-/// records, and the sums. The highest version ever put follows: u64 ballot counter, u32 ballot node, u64 sequence.
-/// Older builds omit the version.
+/// records, and a u64 sum for each bucket of the digest. The highest version ever stored in the partition follows: u64
+/// ballot counter, u32 ballot node, u64 sequence. Older builds omit the version.
 ///
 /// The digest is marked as not matching while a flush writes the partition's records in several batches. A digest that
 /// has this mark at startup is recomputed.
@@ -73,7 +75,7 @@ enum DigestCodec {
         decodeAll(bytes)?.digest
     }
 
-    /// Decodes the highest version ever put. Returns `nil` if it is not recorded.
+    /// Decodes the highest version ever stored in the partition. Returns `nil` if it is not recorded.
     static func newest(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.newest }
 
     private static func decodeAll(_ bytes: UnsafeRawBufferPointer) -> (digest: PartitionDigest?, newest: Version?)? {

@@ -4,11 +4,11 @@ import KVProtocols
 ///
 /// A crash during a flush leaves digests that don't match their records. Recomputing those digests would erase the
 /// evidence of any record that the backend lost earlier, so a recomputed digest has to match the manifest. The manifest
-/// also reveals partition metadata that is missing or was reverted. It is written from cluster level 8 on.
+/// also reveals partition metadata that is missing or was reverted. It is written from cluster version 8 on.
 ///
 /// The encoding is little-endian: u8 format (1), u64 position, u64 digest seed; then for each partition that is not
-/// empty: u16 partition, u64 sum of the digest, u32 checksum of the state, u32 checksum of the transaction record's
-/// version.
+/// empty: u16 partition, u64 sum of the digest's buckets, u32 checksum of the state, u32 checksum of the transaction
+/// record's version.
 struct StorageManifest: Sendable {
     static let name = "storage_manifest"
     private static let format: UInt8 = 1
@@ -88,8 +88,8 @@ struct StorageManifest: Sendable {
 extension PartitionDigest {
     var total: UInt64 { buckets.reduce(0, &+) }
 
-    /// Returns a digest that has the given total and differs from this digest in every bucket. It represents a loss
-    /// whose bucket is unknown.
+    /// Returns a digest whose buckets add up to the given total, and that differs from this digest in every bucket. The
+    /// result stands for a loss of records in an unknown bucket.
     func disagreeing(total wanted: UInt64) -> PartitionDigest {
         var sums = buckets.map { $0 &+ 1 }
         sums[0] &+= wanted &- sums.reduce(0, &+)

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// The values that large transaction records list and that the journal has yet to store as records.
+/// Tracks the values that are listed in large transaction records, but that have not been written to the journal as the
+/// records of their keys yet.
 ///
 /// A node with a full disk reserves space for these values, so that it finishes the transactions that it has begun
 /// before it begins others. The list is not persistent: a restarted node counts only the transaction records that it
@@ -37,7 +38,8 @@ package struct UnappliedWrites {
         guard length >= minimumBytes else { return forget(partition) }
         var listed: Listed = Listed(leader: register.version.ballot.node, lengths: [:], bytes: 0)
         for write in register.entries.lazy.flatMap(\.writes) {
-            // A transaction is listed until all its writes are committed, so some may be stored already.
+            // The transaction record lists a transaction until all its writes are committed, so some of those writes
+            // may be stored already.
             let version: Version = write.record.version
             guard let value = write.record.value, version > newest || contains(version, in: partition) else { continue }
             listed.lengths[version] = value.count

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// The write-ahead log in front of the backend. It consists of segment files that contain frames, and that are
-/// preallocated and recycled.
+/// The write-ahead log in front of the backend. It consists of segment files, which contain frames (batches of
+/// entries). The files are preallocated and recycled: a *spare* is an unused file that waits to become a segment, and
+/// the *reserve* is an extra file for use when the disk is full.
 ///
 /// All methods block, and must be called by one thread at a time.
 ///
@@ -14,18 +15,18 @@ final class Journal {
     private static let framesPerWrite = 512
     /// The maximum number of files kept for reuse.
     private static let spareLimit = 2
-    /// The number of bytes that are filled with zeros after a short write that reaches a part of the segment that was
-    /// never written.
+    /// The number of bytes that `fillAheadWithZeros` fills at a time.
     private static let zeroFillBytes = 1 << 20
-    /// The maximum length of a short write. No zeros follow a longer write, because its sync costs little compared with
-    /// writing its bytes.
+    /// The maximum length of a write after which `fillAheadWithZeros` writes zeros. For a longer write, the extra cost
+    /// of the sync is small compared with writing its bytes.
     private static let shortWrite = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: zeroFillBytes / 4)
 
     private let files: JournalDirectory
     private let directory: UInt64
     private let segmentBytes: Int
-    /// The size of a segment if the disk has no space for a full-size segment, unless a frame needs more.
+    /// The size of the smaller segment that is used if the disk has no space for a full-size segment. A frame that
+    /// needs more gets a larger segment.
     private let shortSegment: Int
     /// The segments, in ascending order. New frames are appended to the last segment.
     private var segments: [JournalSegment]
@@ -36,7 +37,7 @@ final class Journal {
     /// Whether a failed write may have left valid frames after the last segment's end. A new segment would overlap
     /// those frames, which recovery treats as corruption.
     private var hasUnfinishedWrite: Bool = false
-    /// The size of the entries that this instance has made durable.
+    /// The total size of the entries that this instance has made durable.
     private(set) var entryBytes: Int = 0
     /// The position up to which every entry is on disk.
     private(set) var durable: UInt64
@@ -46,7 +47,8 @@ final class Journal {
     private let clock: NodeClock
     /// Whether the last segment was written by an earlier process, and its unused space has not been freed.
     private var hasUnusedTail = true
-    /// The amount of free disk space at which creating a spare file is retried; `nil` unless a spare file did not fit.
+    /// The amount of free disk space at which creating a spare file is retried; `nil` unless a spare file did not fit
+    /// on the disk.
     private var retrySparesAt: UInt64?
 
     /// Takes the result of `JournalRecovery` and starts a new segment after the recovered ones, so that the remains of
@@ -76,7 +78,8 @@ final class Journal {
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
-                // The first failure may have freed space; see `findFile`.
+                // Retry once before using the ballast, because the first attempt may itself have freed space; see
+                // `findFile`.
                 if exchange(&isFirstAttempt, with: false) || freeBallast() { continue }
                 guard !exchange(&mayUseReserve, with: true) else { throw error }
             }
@@ -96,13 +99,13 @@ final class Journal {
     /// The space that `removeSpares` would free.
     var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + (reserve.isPresent ? reserve.length : 0)) }
 
-    /// The size of the file that the next `addSpares` would create; 0 if there is none.
+    /// The size of the file that the next `addSpares` would create; 0 if it would create none.
     var missingSpareBytes: Int {
         guard retrySparesAt == nil else { return 0 }
         return lacksSpare ? segmentBytes : reserve.needsFile ? reserve.wantedLength : 0
     }
 
-    /// The most bytes of values that the reserve can hold.
+    /// The maximum number of bytes of values that the reserve can hold. The rest of the reserve is kept for deletes.
     var reserveCapacity: Int { reserve.length - reserve.deleteBytes }
 
     /// The number of bytes by which the reserve is shorter than it should be.
@@ -194,7 +197,8 @@ final class Journal {
             count += 1
         }
         guard count > 0 else { return }
-        // The new names must be durable before a header overwrites content that the old names still refer to.
+        // Sync the renames before a file is reused. Otherwise a crash could leave a new header in a file that still has
+        // its old segment name.
         try files.sync()
         segments.removeFirst(count)
     }
@@ -205,7 +209,7 @@ final class Journal {
         do {
             try startSegment(number: nextNumber, capacity: 0)
         } catch  where error.code == .full || error.code == .readOnly {
-            // The journal continues in the reserve, and the next release tries again.
+            // Ignore the error. The journal continues in the reserve, and the next release tries again.
         }
     }
 
@@ -220,13 +224,14 @@ final class Journal {
             try files.create(name, length: segmentBytes).close()
             spares.append(JournalSpare(name: name, isAllocated: true))
         } catch  where error.code == .readOnly || error.code == .full {
-            // Postpone further attempts, because under a quota each one could briefly take the space that other writes
-            // need. The next segment is allocated on demand, and that allocation reports a full disk.
+            // Postpone further attempts, because under a quota each attempt could briefly take the space that other
+            // writes need. The next segment is allocated on demand, and that allocation reports a full disk.
             retrySparesAt = freeBytes.map { $0 + UInt64(missingSpareBytes) } ?? .max
         }
     }
 
-    /// Forgets the spare files that have been deleted, so that `addSpares` creates them again.
+    /// Forgets the spare files that have been deleted, so that `addSpares` creates them again. Also allows a postponed
+    /// `addSpares` to try again if the disk now has enough space.
     func checkSpares() {
         if let needed = retrySparesAt, freeBytes ?? 0 >= needed { retrySparesAt = nil }
         // A directory that cannot be listed now, for lack of file descriptors for example, is checked the next time.
@@ -245,12 +250,12 @@ final class Journal {
             }
             try reserve.remove()
         } catch  where error.code == .readOnly || error.code == .full {
-            // The caller retries for as long as the disk is low on space.
+            // Ignore the error. The caller retries for as long as the disk is low on space.
         }
     }
 
     private func recycle(_ segment: JournalSegment) throws(StorageError) {
-        // The reserve can have the same length as a segment. In that case, the file becomes a spare if there is none
+        // Prefer to keep the file as the reserve, unless it has the length of a normal segment and there is no spare
         // yet. A segment from an earlier process may have holes, so it cannot become the reserve.
         if segment.written > 0, segment.file.length != segmentBytes || !spares.isEmpty,
             try reserve.keep(segment.header.name, length: segment.file.length)
@@ -265,8 +270,9 @@ final class Journal {
         spares.append(JournalSpare(name: spare, written: segment.written, isAllocated: segment.written > 0))
     }
 
-    /// Leaves only one empty segment if the backend has every entry, so that the next start reads only that segment's
-    /// header. Nothing may be written afterwards.
+    /// Replaces all segments with one empty segment if the backend has every entry, so that the next start reads only
+    /// that segment's header. Nothing may be written afterwards.
+    /// - Parameter applied: the position up to which the backend has every entry.
     func empty(applied: UInt64) throws(StorageError) {
         guard applied == durable, let active = segments.last else { return }
         try startSegment(number: active.header.number + 1, capacity: 0, isEmpty: true)
@@ -313,8 +319,8 @@ final class Journal {
     }
 
     /// Returns the file for a new segment, with space for a frame of `capacity` bytes. If the disk has no space for a
-    /// full-size segment, returns the reserve or else a short file. A short file is enough until the backend has the
-    /// entries of the other segments.
+    /// full-size segment, returns the reserve or else a smaller file. A smaller file only has to last until the backend
+    /// has the entries of the other segments, which can then be recycled.
     private func findFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
@@ -325,8 +331,9 @@ final class Journal {
             return (new, try files.create(new.name, length: max(segmentBytes, minimumLength)))
         } catch  where error.code == .full {
             if mayUseReserve, minimumLength <= reserve.length, let taken = try reserve.take() { return taken }
-            // Reuse the freed tail of the previous segment immediately. It may be the part of the reserve that is kept
-            // for deletes, which the backend must not get. The margin is for partly used blocks.
+            // Free the unused tail of the previous segment, and allocate that space again immediately, before the
+            // backend can take it. The tail may be the part of the reserve that is kept for deletes. Subtracting
+            // `shortSegment` leaves a margin for partly used blocks.
             if case let rest = freeUnusedTail() - shortSegment, rest > max(shortSegment, minimumLength) {
                 return (new, try files.create(new.name, length: rest))
             }
@@ -381,7 +388,8 @@ final class Journal {
                 .poisoned, "fsync of the journal directory failed; check the disk, then restart the node",
                 cause: error.cause, path: error.path)
         }
-        // After a restart on a full disk, the unused space of the last segment substitutes for a missing reserve.
+        // The new segment also counts as the reserve if there was no reserve file after a restart on a full disk, and
+        // the unused tail of the previous segment was freed to create it.
         isInReserve = isReserve || hadUnusedTail && !hasUnusedTail && !hadReserve
         hasUnusedTail = false
         segments.append(

@@ -1,15 +1,17 @@
 import KVProtocols
 
-/// The encoding of a staged change in a frame (little-endian, each starts with its kind):
+/// One change in the journal. In a frame, each entry is encoded little-endian and starts with its kind:
 ///
-///     put    1  u16 partition  u16 key length  key  record header (38)  value
+///     put    1  u16 partition  u16 key length  key  record header (38 bytes)  value
 ///     purge  2  u16 partition  u16 key length  key
 ///     state  3  u16 partition  u32 length  state
 ///     wipe   4  u16 partition
 ///     node   5  u8 name length  name  u32 length or 0xFFFFFFFF for none  bytes
 ///     register  6  u16 partition  u32 length  register
 ///
-/// Transaction records (`register`) exist since level 7 (`ClusterLevel.transactions`).
+/// A purge removes a key's record without leaving a tombstone, and a wipe removes all records and metadata of a
+/// partition. The kind "node" sets or removes an entry of the node's metadata. The kind "register" is a partition's
+/// transaction record, and requires cluster version 7 (`ClusterLevel.transactions`).
 enum JournalEntry {
     case put(PartitionID, Key, Record)
     case purge(PartitionID, Key)

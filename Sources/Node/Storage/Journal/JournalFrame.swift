@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The entries that one `commit` passes to the journal, in the buffer from which they are written.
+/// A batch of journal entries, from one call of `NodeStorage.commit`, in the buffer from which it is written to disk.
 ///
 /// On disk, little-endian, padded with zeros to a multiple of 8 bytes:
 ///

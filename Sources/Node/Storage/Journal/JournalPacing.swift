@@ -1,19 +1,21 @@
-/// Calculates how long the journal's thread lets entries accumulate before it writes and syncs them.
+/// Calculates how long the journal's thread lets entries accumulate before it writes and syncs them (the group commit
+/// delay).
 ///
 /// With idle CPUs it is best not to wait. But if the thread that submits entries is always running or waiting for a
-/// CPU, frequent syncs of few entries add to its load: each sync causes another turn of the event loop, on this node
-/// and on the nodes that are notified. Waiting leads to fewer turns with more operations each, and costs a client less
-/// than queueing for the CPU would. PostgreSQL's `commit_delay` does the same, but is set manually.
-/// docs/maintainers/measurements.md has measurements of both.
+/// CPU, frequent syncs of few entries add to that thread's load: each sync causes another turn of the event loop, on
+/// this node and on the nodes that are notified. Waiting leads to fewer turns with more operations each, and costs a
+/// client less than queueing for the CPU would. PostgreSQL's `commit_delay` does the same, but is set manually. See
+/// docs/maintainers/measurements.md for measurements.
 struct JournalPacing: Sendable {
-    /// The longest wait, in microseconds. A longer wait would collect no more entries, because clients have no further
-    /// requests in progress.
+    /// The maximum delay, in microseconds. A longer delay would collect no more entries, because clients have no
+    /// further requests in progress.
     static let longestWait = 1_500
-    /// The minimum number of entries in the last sync for any wait. With that many, several clients may be waiting.
+    /// The minimum number of entries that the last sync must have had for the next sync to be delayed. With that many,
+    /// several clients may be waiting.
     static let minimumEntries: UInt64 = 4
-    /// The range of the submitting thread's utilization over which the wait grows from zero to `longestWait`.
+    /// The range of the submitting thread's utilization over which the delay grows from zero to `longestWait`.
     static let utilizationRange = 0.55...0.75
-    /// The interval between two measurements of the thread's times, in nanoseconds.
+    /// The interval between two measurements of the submitting thread's utilization, in nanoseconds.
     static let interval: UInt64 = 100_000_000
 
     private var entries: UInt64 = 0
@@ -37,7 +39,7 @@ struct JournalPacing: Sendable {
         measuredAt = now
     }
 
-    /// How long the next sync should wait, in microseconds.
+    /// How long to delay the next sync, in microseconds.
     var wait: Int {
         guard entries >= JournalPacing.minimumEntries else { return 0 }
         let utilizationRange = JournalPacing.utilizationRange

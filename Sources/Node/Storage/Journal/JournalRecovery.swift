@@ -5,10 +5,10 @@ import KVProtocols
 /// Reading stops at the first incomplete or invalid frame. That frame is the end of the journal if nothing was
 /// acknowledged after it. Otherwise the journal is corrupt, which is reported and never skipped.
 ///
-/// A write torn by a power failure is indistinguishable from later corruption in only two cases: it is the journal's
-/// very last write, or everything after some point was zeroed. No later frame then proves that the data was once
-/// intact. If the data was once intact, the recovered position is lower than a position that this node reported before.
-/// The controller detects that, because `NodeStorage.durable` never decreases.
+/// Corruption is mistaken for a write torn by a power failure in only two cases: it affects the journal's very last
+/// write, or everything after some point was zeroed. No later frame then proves that the data was once intact. In those
+/// cases, the recovered position is lower than a position that this node reported before. The controller detects the
+/// loss, because `NodeStorage.durable` otherwise never decreases.
 struct JournalRecovery {
     let files: JournalDirectory
     let directory: UInt64
@@ -156,8 +156,9 @@ struct JournalRecovery {
         guard reader.isAtEnd else { throw Journal.corruption("a frame has extra bytes after its entries", path: path) }
     }
 
-    /// Checks that the invalid data at `end` is a torn write, and not corruption. If a later frame was written when
-    /// `position` was already durable, the frame at `end` was once intact and acknowledged.
+    /// Checks that the invalid data at `end` is a torn write, and not corruption. `position` is the position of the
+    /// first entry that could not be read. If a later frame was written when `position` was already durable, the frame
+    /// at `end` was once intact and acknowledged.
     private static func requireTornEnd(
         _ bytes: UnsafeRawBufferPointer, from end: Int, salt: UInt64, position: UInt64, path: String
     ) throws(StorageError) {

@@ -2,13 +2,17 @@ import KVProtocols
 
 /// A preallocated file that becomes the journal's next segment when the disk has no space for a new segment.
 ///
-/// A transaction in flight blocks its partition's other transactions, including deletes, until the journal has written
-/// it twice. The largest transactions exceed the ballast. The file is renamed rather than deleted, because the backend
-/// or another program would take the freed space. Must be used by one thread at a time.
+/// The reserve lets transactions finish on a full disk. A transaction in progress blocks its partition's other
+/// transactions, including deletes, until the journal has written it twice: in the transaction record, and as the
+/// records of its keys. The ballast, which is the data directory's general preallocated space, is too small for the
+/// largest transactions.
+///
+/// The file is renamed to become a segment. If it were deleted to make space for one, the backend or another program
+/// would take the freed space. Must be used by one thread at a time.
 struct JournalReserve {
     private static let name: String = "reserve"
 
-    /// The length of the file, or of the next file to be created if there is none.
+    /// The length of the reserve file. If the file does not exist, the length of the next one to be created.
     private(set) var length: Int
     /// The length that the file should have. It exceeds `length` once the journal has had a write for which `length` is
     /// too short.
@@ -36,16 +40,16 @@ struct JournalReserve {
         if isPresent { try files.sync() }
     }
 
-    /// The part that is reserved for deletes, and not available to values.
+    /// The size of the part that is kept for deletes, and not available to values.
     var deleteBytes: Int { length / 8 }
 
     var needsFile: Bool { !isPresent || length < wantedLength }
 
-    /// Raises `wantedLength` if a frame would take more than half of the reserve. A restore, or a node with a different
-    /// configuration file, can bring larger writes than this node expects.
+    /// Raises `wantedLength` if a frame would take more than half of the reserve. A restore from a snapshot, or a peer
+    /// with a different configuration file, can send larger writes than this node expects.
     mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = maximumLength } }
 
-    /// Checks that the file is still among `names`. An operator may have deleted it to free space.
+    /// Marks the file as missing unless it is among `names`. An operator may have deleted it to free space.
     mutating func check(against names: [String]) { isPresent = isPresent && names.contains(Self.name) }
 
     /// Creates the file if the disk has space for two such files, and otherwise leaves nothing behind. The space is
@@ -63,7 +67,8 @@ struct JournalReserve {
         try result.get()
     }
 
-    /// Hands over the file, if there is one. The caller must rename it, or return it with `keep`.
+    /// Opens the reserve file for use as a segment; `nil` if there is none. The caller must rename the file, or give it
+    /// back with `keep`.
     mutating func take() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         guard isPresent else { return nil }
         let file: (any StorageFile)? = try files.openUnused(Self.name)

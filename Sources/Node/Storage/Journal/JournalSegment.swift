@@ -3,8 +3,8 @@ import KVProtocols
 /// The first block of a segment, little-endian, padded with zeros to 4,096 bytes:
 ///
 ///     0  magic u64   8  format u32   12 CRC32C u32 over bytes 16 to 55
-///     16 directory id u64   24 segment number u64   32 first position u64   40 salt u64
-///     48 u64: bit 0 is set by a clean stop and promises that no frame follows; the bits above it are the file's
+///     16 data directory ID u64   24 segment number u64   32 first position u64   40 salt u64
+///     48 u64: bit 0 is set by a clean stop and guarantees that no frame follows; the bits above it are the file's
 ///        length, or 0 if it was not recorded
 struct SegmentHeader: Hashable {
     static let length = 4096
@@ -16,12 +16,12 @@ struct SegmentHeader: Hashable {
     var firstPosition: UInt64
     /// The length of the whole file; a shorter file was truncated.
     var length: Int
-    /// Whether a clean stop has promised that no frames follow the header.
+    /// Whether a clean stop wrote this header, which guarantees that no frames follow it.
     var isEmpty = false
 
-    /// The salt of the frames' checksums, which differs for each use of a file in this data directory. Two salts differ
-    /// in their low 32 bits, which alone guarantees different CRC states, so no frame from an earlier use can be
-    /// mistaken for a new one.
+    /// The salt of the frames' checksums, which differs for each use of a file in this data directory. The salts of two
+    /// segments differ in their low 32 bits, which is enough to guarantee different CRC states, so no frame from an
+    /// earlier use can be mistaken for a new one.
     var salt: UInt64 { directory & 0xFFFF_FFFF_0000_0000 | number & 0xFFFF_FFFF }
 
     var name: String { "segment-\(hexadecimal(number))" }
@@ -74,8 +74,8 @@ struct SegmentHeader: Hashable {
             directory: directory, number: number, firstPosition: firstPosition, length: length, isEmpty: rest & 1 == 1)
     }
 
-    /// The highest valid segment number or position. Both grow in steps of one, so no journal reaches this limit. It
-    /// keeps sums of untrusted numbers from files from overflowing.
+    /// The highest valid segment number or position. Both grow in steps of one, so no journal reaches this limit. The
+    /// limit prevents overflow in arithmetic on untrusted numbers that were read from files.
     static let highest: UInt64 = 1 << 62
 
     /// The number in a segment's name; `nil` for any other name.
@@ -105,7 +105,7 @@ struct JournalSegment {
 /// A former segment's file that is kept for reuse.
 struct JournalSpare {
     var name: String
-    /// The same as `JournalSegment.written`; 0 if this process did not write the file.
+    /// The length up to which the file is known to have been written; 0 if this process did not write the file.
     var written = 0
     /// Whether the file is known to have no holes.
     var isAllocated: Bool = false

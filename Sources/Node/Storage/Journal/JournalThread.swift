@@ -1,13 +1,15 @@
 import Glibc
 import KVProtocols
 
-/// Runs the journal on a dedicated thread. Frames accumulate during a sync, and all waiting frames then share one write
-/// and one sync. If CPU time is scarce, the thread waits briefly for more (`JournalPacing`).
+/// Runs the journal on a dedicated thread. Frames (batches of entries) accumulate during a sync, and all waiting frames
+/// then share one write and one sync. If CPU time is scarce, the thread waits briefly for more frames
+/// (`JournalPacing`).
 ///
-/// The queue needs no limit, because its frames are also in the overlay, which is bounded.
+/// The queue needs no limit, because the changes in its frames are also in the write buffer (the overlay), which is
+/// bounded.
 ///
-/// `@unchecked Sendable`: after `init`, only the thread that runs the steps touches `journal`, `unwritten` and
-/// `hasEnded`, and `finish` does once that thread has exited; everything else is behind the monitor.
+/// `@unchecked Sendable`: after `init`, `journal`, `unwritten` and `hasEnded` are touched only by the thread that calls
+/// `step`, and by `finish` once that thread has exited. Everything else is protected by the monitor.
 final class JournalThread: StorageWorker, @unchecked Sendable {
     /// The maximum number of frames kept for reuse, and the maximum capacity of such a frame.
     private static let freeLimit = 4
@@ -75,10 +77,10 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private let notify: @Sendable (StorageEvent) -> Void
     private let retryMilliseconds: Int
     private let ballast: Ballast?
-    /// The frames that did not fit on the disk.
+    /// The frames that are being written, or that wait for a retry because they did not fit on the disk.
     private var unwritten: ArraySlice<JournalFrame> = []
     private var hasEnded = false
-    /// The journal's thread; `nil` if the caller runs the steps.
+    /// The journal's thread; `nil` if the owner calls `step` itself.
     private var thread: WorkerThread?
 
     init(
@@ -120,7 +122,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         monitor.update { $0.released = position }
     }
 
-    /// Requests a change of the spare files, which the thread makes as part of a release.
+    /// Requests a change of the spare files. The thread makes the change when it next releases segments, so this also
+    /// requests a release.
     func changeSpares(_ change: SpareChange) {
         monitor.update { state in
             if change != .check || state.spareChange == nil { state.spareChange = change }
@@ -149,13 +152,13 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             do {
                 try journal.empty(applied: applied)
             } catch  where JournalThread.isRetryable(error) {
-                // There is no space for an empty segment. The only effect is that the next start reads the whole last
-                // segment.
+                // Ignore the error: there is no space for an empty segment. The only effect is that the next start
+                // reads the whole last segment.
             }
         }
     }
 
-    // MARK: On the thread
+    // MARK: On the journal's thread
 
     func step() -> WorkerStep {
         guard !hasEnded else { return .ended }
@@ -202,12 +205,12 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         do {
             try journal.write(&unwritten) { done in recycle(done) }
             unwritten = []
-            // Clear the flag only now, so that all events have been sent when a caller that waits for idleness
-            // continues.
+            // Clear the flag only now, so that `drain` returns only after all events have been sent.
             monitor.update { $0.isBusy = false }
             return .worked
         } catch  where JournalThread.isRetryable(error) {
-            // Bytes that were never synced may be written again, but a failed sync must not be retried.
+            // Retrying is safe because these bytes were never synced. A failed sync must not be retried; it reports
+            // `.poisoned`, which is handled below.
             let isNew = monitor.update { state -> Bool in
                 defer { state.error = error }
                 return state.error == nil

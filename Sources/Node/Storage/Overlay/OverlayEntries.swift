@@ -1,8 +1,9 @@
 import KVProtocols
 
-/// One generation's entries of a partition. A single dictionary with hundreds of thousands of entries would block the
-/// event loop whenever it grows. The keys beyond the first `unshardedCount` therefore go into shards, which grow one at
-/// a time.
+/// The entries of one partition in one generation of the write buffer (`OverlayGeneration`).
+///
+/// A single dictionary with hundreds of thousands of entries would block the event loop whenever it grows. The keys
+/// beyond the first `unshardedCount` therefore go into smaller dictionaries (shards), which grow one at a time.
 struct OverlayEntries: Sendable {
     typealias Table = [OverlayKey: OverlayEntry]
 
@@ -12,7 +13,7 @@ struct OverlayEntries: Sendable {
         let value: OverlayEntry
     }
 
-    /// The capacity of a dictionary with 32,768 buckets.
+    /// The number of keys that the first dictionary holds, which is the capacity of a dictionary with 32,768 buckets.
     static let unshardedCount: Int = 24_576
     private static let shardCount: Int = 48
 
@@ -43,8 +44,8 @@ struct OverlayEntries: Sendable {
         return shards[Self.shard(of: key)].updateValue(entry, forKey: key)
     }
 
-    /// The index of the key's shard. Squaring gives the first shard about twice as many keys as the last. Shards of
-    /// equal size would all grow in the same turn of the event loop.
+    /// Returns the index of the key's shard. Squaring gives the first shard about twice as many keys as the last. The
+    /// sizes differ on purpose: shards of equal size would all grow in the same turn of the event loop.
     private static func shard(of key: OverlayKey) -> Int {
         let position: Int = 1_024 + Int(key.key.code % 1_024)
         return position * position / 65_536 - 16

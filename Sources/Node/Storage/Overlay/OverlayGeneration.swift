@@ -1,7 +1,8 @@
 import Glibc
 import KVProtocols
 
-/// A key wrapper for the overlay's lookups and sorting, which compares whole runs of bytes instead of single bytes.
+/// A key in the overlay (the in-memory write buffer). The wrapper speeds up lookups and sorting, because it compares
+/// keys with `memcmp` instead of byte by byte.
 struct OverlayKey: Hashable, Sendable {
     let key: Key
 
@@ -41,7 +42,7 @@ struct OverlayKey: Hashable, Sendable {
         }
     }
 
-    /// Negative, zero or positive if `left` sorts before, equal to or after `right`.
+    /// Returns a negative number, zero or a positive number if `left` sorts before, equal to or after `right`.
     static func compare(_ left: Key, _ right: Key) -> Int {
         left.bytes.withUnsafeBytes { left in
             right.bytes.withUnsafeBytes { right in
@@ -91,7 +92,8 @@ struct OverlayPartition: Sendable {
     func sorted() -> some RandomAccessCollection<OverlayEntries.Item> {
         let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
-        // Keys of several kinds share a shorter prefix than each kind does, so ties are sorted again by later bytes.
+        // Keys with different prefixes can have the same integer. Each long run of such keys is sorted again, by the
+        // bytes after the run's own common prefix.
         var runs = order.count > 1 ? [order.indices] : []
         while let run = runs.popLast() {
             let first = unordered[order[run.lowerBound].index].key.key
@@ -121,8 +123,8 @@ struct OverlayPartition: Sendable {
     }
 }
 
-/// All changes staged between two flushes, with one entry per key. While the generation accepts changes, it belongs to
-/// the node's core. During its flush, it is immutable and shared with the flusher.
+/// One generation of the overlay: all changes between two flushes, with one entry per key. While the generation accepts
+/// changes, it belongs to the node's event loop. During its flush, it is immutable and shared with the flusher.
 struct OverlayGeneration: Sendable {
     /// The estimated memory of an entry besides key and value: dictionary slot, record, two array headers.
     static let entryOverhead = 160
@@ -134,14 +136,14 @@ struct OverlayGeneration: Sendable {
     private(set) var touched: [Int] = []
     /// The partitions that received expiring values, each with its earliest expiry time.
     private(set) var expiring: [Int: UInt64] = [:]
-    /// The partitions' states that changed.
+    /// The partition states that changed, by partition index.
     private(set) var states: [Int: PartitionState] = [:]
-    /// The partitions' transaction records that changed.
+    /// The transaction records that changed, by partition index.
     private(set) var registers: [Int: Register] = [:]
     var node: [String: [UInt8]?] = [:]
     /// The number of entries in all partitions.
     private(set) var count = 0
-    /// Estimated memory of the entries.
+    /// The estimated memory use of the entries.
     private(set) var bytes = 0
     /// The size of this generation in the journal, including replaced records.
     var journalBytes = 0
@@ -192,7 +194,7 @@ struct OverlayGeneration: Sendable {
         registers[partition] = nil
     }
 
-    /// Adds later changes, and updates the counts. O(changes of `newer`).
+    /// Adds the changes of a later generation, and updates the counts. O(changes of `newer`).
     mutating func absorb(_ newer: OverlayGeneration) {
         for partition in newer.touched {
             let changes = newer.partitions[partition]

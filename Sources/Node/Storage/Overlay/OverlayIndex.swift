@@ -1,7 +1,9 @@
 import KVProtocols
 
-/// One generation's keys of a partition, in sorted runs. No call sorts or merges more than a few thousand keys, because
-/// sorting a full overlay would block the event loop.
+/// An ordered index of one partition's keys in one generation of the write buffer (`OverlayGeneration`), for scans.
+///
+/// The keys are kept in sorted runs. No call sorts or merges more than a few thousand keys, because sorting a full
+/// write buffer would block the event loop.
 struct OverlayIndex: Sendable {
     private static let maximumUnsorted: Int = 2_048
     private static let longestRun: Int = 16_384

@@ -1,26 +1,28 @@
 import KVProtocols
 
 extension StorageView {
-    /// Returns one page of the backend's records, merged with the overlay. It costs about as much as a page of the
-    /// backend.
+    /// Returns one page of the backend's records, merged with the unflushed changes in the overlay (the write buffer).
+    /// It costs about as much as a page of the backend.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         var request = request
         while true {
             let (entries, reach) = try scanStep(request)
             if !entries.isEmpty || reach == nil { return ScanPage(entries: entries, isLast: reach == nil) }
-            // Everything so far was purged, but the caller needs an entry from which to continue.
+            // Unflushed purges have removed every key of this page. Read the next page, because the caller needs an
+            // entry from which to continue.
             request.after = reach
         }
     }
 
-    /// See `NodeStorage.scanStep`.
+    /// Reads at most one page of the backend, and merges it with the overlay. The result's `reach` is the key up to
+    /// which it is complete, or `nil` at the end of the partition; see `NodeStorage.scanStep`.
     func scanStep(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var request = request
         request.limit = max(request.limit, 1)
         return merged(isWiped(request.partition) ? ([], nil) : try prefetcher.scan(request), request)
     }
 
-    /// See `NodeStorage.scanStepIfReady`.
+    /// Like `scanStep`, but returns `nil` instead of waiting for a slow backend; see `NodeStorage.scanStepIfReady`.
     func scanStepIfReady(_ request: ScanRequest, readAhead: Int) throws(StorageError) -> ScanStep? {
         guard !isWiped(request.partition), request.limit > 0 else { return try scanStep(request) }
         return try prefetcher.scanIfReady(request, readAhead: readAhead).map { merged($0, request) }
@@ -33,7 +35,8 @@ extension StorageView {
     private func merged(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
         let staged = unflushedEntries(request)
         if staged.isEmpty { return stored }
-        // The result ends where the shorter of the two sources ends, because that source may have further keys.
+        // Both the backend's page and the overlay's entries may be followed by further keys, so the result is complete
+        // only up to the lower of their last keys.
         let reach = [stored.reach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
         let entries = Self.merge(staged, over: stored.entries, values: request.values)
             .prefix { entry in reach.map { entry.key <= $0 } ?? true }

@@ -1,7 +1,10 @@
 import KVProtocols
 
-/// The data as readers see it: the overlay's two generations over the backend, with the states and digests of all
-/// partitions. It is independent of the journal, and confined to the thread of the node's core.
+/// The data as readers see it: the overlay (the write buffer) on top of the backend, with the states and digests of all
+/// partitions. The overlay has two generations of changes: `active` receives new changes, and `flushing` is being
+/// written to the backend.
+///
+/// The view is independent of the journal, and confined to the node's event loop.
 final class StorageView {
     let backend: any StorageBackend
     let prefetcher: Prefetcher
@@ -16,15 +19,17 @@ final class StorageView {
     private var registers: [Int: Register] = [:]
     /// Partitions whose transaction record could not be read when the data directory was opened.
     var corruptRegisters: Set<Int> = []
-    /// For each partition, the maximum number of parts that its transaction record has in the backend.
+    /// For each partition, the maximum number of parts that its transaction record has in the backend; see
+    /// `BackendRegister`.
     var registerParts: [Int: Int] = [:]
     var digests: [PartitionDigest]
-    /// The highest version ever put into each partition.
+    /// For each partition, the highest version that was ever stored in it.
     var newest: [Version]
-    /// For each partition, the keys that were written while the backend was unavailable. The versions that these writes
-    /// replaced are still in the digest, and only the backend knows them, so no flush may begin.
+    /// For each partition, the keys that were written while the backend was unavailable, so that the versions they
+    /// replaced have yet to be looked up. Those versions are still in the digest, and only the backend has them, so no
+    /// flush may begin.
     private(set) var unsettled: [Int: [Key]] = [:]
-    /// The recently used versions of keys. They match the versions in the digest.
+    /// A cache of the versions of recently used keys. The cached versions match those in the digest.
     private let versions: VersionCache
 
     init(backend: any StorageBackend, partitions: Int, seed: UInt64, versionCache: VersionCache? = nil) {
@@ -42,7 +47,7 @@ final class StorageView {
 
     // MARK: Generations
 
-    /// Turns the current changes into the generation to flush, and starts a new one.
+    /// Turns the active generation into the generation to flush, and starts a new active generation.
     func beginFlush() {
         precondition(!isFlushing, "a flush is under way")
         flushing = active
@@ -74,7 +79,8 @@ final class StorageView {
 
     // MARK: Reads
 
-    /// Looks the key up in the overlay. `.some(nil)` means that there is no record, and the backend need not be read.
+    /// Looks the key up in the overlay. Returns `nil` if the backend must be read, and `.some(nil)` if there is no
+    /// record because the partition was wiped.
     @inline(__always)
     private func overlayLookup(_ partition: Int, _ key: Key) -> OverlayEntry?? {
         if active.partitions[partition].isTouched {
@@ -109,7 +115,8 @@ final class StorageView {
         }
     }
 
-    /// See `NodeStorage.prefetch`.
+    /// Returns whether the key can be read without waiting for a slow backend. If not, starts to fetch it; see
+    /// `NodeStorage.prefetch`.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
         guard prefetcher.isSlow || lane == .large, value || versions.version(index, key) == nil else { return true }
@@ -149,8 +156,8 @@ final class StorageView {
         unsettled[Int(partition.rawValue), default: []].append(key)
     }
 
-    /// Removes the replaced version of one unsettled key from the digest.
-    /// - Returns: `nil` if there is no such key.
+    /// Looks up the version that one key in `unsettled` replaced, and removes that version from the digest.
+    /// - Returns: `nil` if the partition has no such key.
     /// - Throws: if the backend is still unavailable.
     func settle(_ partition: PartitionID) throws(StorageError) -> (key: Key, replaced: Version?)? {
         let index = Int(partition.rawValue)
@@ -160,7 +167,8 @@ final class StorageView {
             replaced = try backend.version(partition, key)
         } catch {
             guard !error.isTemporary else { throw error }
-            // The digest then shows that a record was lost.
+            // The replaced version is permanently unreadable. With `.zero` in its place, the digest shows that a record
+            // was lost.
             replaced = .zero
         }
         digests[index].update(key, from: replaced, to: nil, seed: seed)
@@ -225,7 +233,8 @@ final class StorageView {
 
     /// Scans the partition's versions and replaces its digest. O(keys of the partition).
     func recomputeDigest(of partition: PartitionID) throws(StorageError) {
-        // The new digest no longer contains the cached versions of corrupt or missing records.
+        // Clear the caches, because they may hold the versions of corrupt or missing records, which the new digest does
+        // not contain.
         versions.forget(Int(partition.rawValue))
         prefetcher.wiped(Int(partition.rawValue))
         var digest = PartitionDigest()
@@ -233,8 +242,8 @@ final class StorageView {
         while true {
             let page = try scan(request)
             for entry in page.entries {
-                // A corrupt record counts with the oldest possible version. The digest then differs from those of all
-                // other members, and a leader that compares them repairs the record.
+                // A corrupt record is added with the oldest possible version. The digest then differs from those of all
+                // other members, and a leader that compares the digests repairs the record.
                 digest.update(entry.key, from: nil, to: entry.record?.version ?? .zero, seed: seed)
             }
             guard !page.isLast, let last = page.entries.last else { break }

@@ -22,11 +22,12 @@ final class VersionCache {
     /// Each partition's salt for its tags. Changing a salt invalidates all entries of that partition.
     private var salts: [UInt64]
     private var lastSalt: UInt64
-    /// The key of the hash function, derived from the process's random hash seed.
+    /// The secret key of the hash function, derived from the process's random hash seed.
     private let secret = (UInt64(truncatingIfNeeded: 0.hashValue), UInt64(truncatingIfNeeded: 1.hashValue))
 
-    /// - Parameter places: the table's size, a power of two; the default takes 4 MiB. Simulations use 2: all keys then
-    ///   share the same positions, so evictions are frequent and do not depend on the process's hash seed.
+    /// - Parameter places: the number of entries in the table, a power of two; the default takes 4 MiB. Simulations use
+    ///   2: all keys then share the same positions, so evictions are frequent and do not depend on the process's hash
+    ///   seed.
     init(partitions: Int, places: Int = 1 << 17) {
         mask = UInt64(places - 2)
         let pages = calloc(places, MemoryLayout<Entry>.stride)
@@ -45,7 +46,7 @@ final class VersionCache {
         return max(1, hash.finish())
     }
 
-    /// The key's entry; `nil` when there is none.
+    /// Returns the entry with this tag; `nil` when there is none.
     @inline(__always)
     private func find(_ tag: UInt64) -> UnsafeMutablePointer<Entry>? {
         let first = entries + Int(tag & mask)

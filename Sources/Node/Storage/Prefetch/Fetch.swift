@@ -41,7 +41,8 @@ typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
 
 extension StorageBackend {
     /// Scans up to the request's limit, even if the backend returns shorter pages. A caller that needs a whole range
-    /// fetches one page per retry, so with short pages the first could expire from the cache before the last arrives.
+    /// fetches one more page each time it retries, so with short pages, its first page could expire from the cache
+    /// before the last one arrives.
     fileprivate func fullScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var (rest, entries) = (request, [ScanPage.Entry]())
         while true {
@@ -66,7 +67,7 @@ extension StorageBackend {
     }
 }
 
-/// A read that was handed to the reader pool. Confined to the core's thread.
+/// A backend read that was handed to the reader pool, and its result. Confined to the node's event loop.
 package final class Fetch {
     let read: BackendRead
     /// Whether the read has finished or was abandoned.

@@ -3,21 +3,22 @@ import KVProtocols
 /// Holds prefetched reads from their request until shortly after their completion.
 ///
 /// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
-/// next write removes the entry, whether or not its read has finished.
+/// next write of a key removes its entry, whether or not the read has finished.
 struct PrefetchCache {
-    /// How long a completed read is kept, in milliseconds. This is long enough for the protocol's slowest retry to find
-    /// it.
+    /// How long a completed read is kept, in milliseconds. This is long enough for the result to still be cached at the
+    /// replication protocol's slowest retry.
     static let lifetime: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
-    /// The maximum number of flushed changes that are patched into a partition's pages. Sorting more would block the
-    /// event loop. Larger flushes are rare, so the pages are fetched again instead.
+    /// The maximum number of flushed changes that are patched into a partition's prefetched scan pages. Sorting more
+    /// would block the event loop. Larger flushes are rare, so the pages are fetched again instead.
     private static let maximumPatchedChanges: Int = 8_192
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
-    /// The completed reads, oldest first. The first `evicted` entries have lost their response. They stay listed so
-    /// that callers read the backend directly, instead of endlessly prefetching data that does not fit.
+    /// The completed reads, oldest first. The responses of the first `evicted` entries have been dropped to free
+    /// memory. Those entries stay listed so that callers read the backend directly, instead of endlessly prefetching
+    /// data that does not fit into the cache.
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evicted = 0
     private(set) var bytes = 0
@@ -91,8 +92,8 @@ struct PrefetchCache {
     /// Forgets all reads of the partition.
     mutating func wiped(_ partition: Int) { (lookups[partition], pages[partition]) = ([:], PrefetchedPages()) }
 
-    /// Patches a flushed generation's changes into the prefetched pages. Must be called before the generation leaves
-    /// the overlay.
+    /// Patches the changes of a completed flush into the prefetched scan pages. Must be called before the flushed
+    /// generation is removed from the write buffer.
     mutating func flushed(_ generation: OverlayGeneration) {
         for partition in generation.touched where !pages[partition].isEmpty {
             guard generation.partitions[partition].entries.count <= Self.maximumPatchedChanges else {

@@ -19,11 +19,12 @@ struct PrefetchedPages {
         let after: Key?
         let prefix: [UInt8]
         let fetch: Fetch
-        /// The flushes since the request that are not in the response yet, oldest first.
+        /// The changes of each flush since the request that have not been patched into the response yet, oldest first.
         var flushes: [Changes] = []
     }
 
-    /// The maximum number of pages with an earlier start that are searched for a page that covers a request.
+    /// The maximum number of pages that are examined although they start before the requested key. Such a page may
+    /// still cover the request.
     private static let lookBack = 8
 
     /// The pages, in ascending order of `after`.
@@ -59,7 +60,8 @@ struct PrefetchedPages {
             }
             if let after = request.after, let reach = stored.reach, reach <= after { continue }
             let entries = patched(stored, at: index)
-            // An exact page is returned unchanged, so that verification sees keys that a corrupt backend misplaced.
+            // A page that starts exactly where the request does is not trimmed, so that verification sees keys that a
+            // corrupt backend misplaced.
             let rest = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
             let page = Array(rest.prefix(request.limit))
             return .ready((page, rest.count > page.count ? page.last?.key : stored.reach))

@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// The core's access to backend records. While the backend is fast, every read runs inline, on the core's thread. While
-/// the backend is slow, callers prefetch on the reader pool, wait for the reads that were not ready (the *misses*), and
-/// then read from memory.
+/// Reads backend records for the node's event loop. While the backend is fast, every read runs inline, on the event
+/// loop. While the backend is slow, callers prefetch on the reader pool, wait for the reads that were not ready (the
+/// *misses*), and then read from memory.
 ///
 /// Prefetching affects timing only: a read that was not prefetched blocks and returns the same result. Confined to the
-/// core's thread.
+/// event loop.
 package final class Prefetcher {
     private let backend: any StorageBackend
     private var clock = NodeClock.system
@@ -18,8 +18,8 @@ package final class Prefetcher {
     private var now: UInt64 = 0
     private var checkedAt: UInt64 = 0
     private var isStarted = false
-    /// Whether a read on the pool hangs. All reads then run inline, so that the event loop blocks, which peers and the
-    /// watchdog detect. Otherwise the node would keep leading partitions that it cannot read.
+    /// Whether a read on the pool hangs. All reads then run inline, so that the event loop blocks too, and peers and
+    /// the watchdog detect the problem. Otherwise the node would remain the leader of partitions that it cannot read.
     private var isHung = false
     /// The error that kept the reader threads from starting. If it is set, all reads run inline.
     package private(set) var failure: StorageError?
@@ -47,12 +47,12 @@ package final class Prefetcher {
 
     func stop() { pool.take()?.stop() }
 
-    /// Whether lookups should be prefetched.
+    /// Whether the backend's lookups are so slow that they should be prefetched.
     package var isSlow: Bool { lookups.isSlow }
     package var hasMisses: Bool { !misses.isEmpty }
     package var queuedScans: Int { scheduler.queued(in: .scan) }
 
-    /// Whether new work for this lane should be rejected.
+    /// Whether the lane's queue is so far behind that new work for the lane should be rejected.
     package func isBacklogged(_ lane: ReadLane) -> Bool { scheduler.backlog(in: lane, now: now) != nil }
 
     /// Removes and returns the reads that were not ready since the last call. Every caller that prefetches must call
@@ -104,7 +104,7 @@ package final class Prefetcher {
 
     // MARK: Prefetching
 
-    /// Starts to fetch the key if necessary, and returns whether the caller may read it now. The key must have no
+    /// Starts to fetch the key if necessary, and returns whether the caller may read the key now. The key must have no
     /// unflushed write.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         guard let fetch = cache.lookup(partition, key) else {
@@ -176,7 +176,7 @@ package final class Prefetcher {
     func tick(now time: UInt64) {
         now = max(now, time)
         guard isStarted, now >= checkedAt + 20 else { return }
-        // After a pause of the whole process, the reader threads need a moment to catch up.
+        // Skip the hang check after a pause of the whole process, because the reader threads need a moment to catch up.
         let wasPaused = now > checkedAt + 500
         checkedAt = now
         cache.expire(now: keepsReads ? 0 : now)

@@ -1,4 +1,5 @@
-/// The kind of work that waits for a read. Each kind has its own queue, so that none can starve the others.
+/// The kind of work that waits for a backend read. Each kind (lane) has its own queue, so that none can starve the
+/// others.
 package enum ReadLane: Int, CaseIterable, Sendable {
     case client, replication
     /// Lookups for repairs and listings.
@@ -28,7 +29,8 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     fileprivate var timeout: UInt64 { self == .scan ? 30_000 : 2_000 }
 }
 
-/// Feeds the reader pool from the lanes' queues. Times are in milliseconds.
+/// Queues backend reads by `ReadLane`, and submits them to the reader pool as each lane's limit allows. Times are in
+/// milliseconds.
 struct ReadScheduler {
     static let maximumQueued = 32_768
     /// The longest time that a read should be queued. Reads that wait longer would mostly finish after their requests
@@ -42,7 +44,7 @@ struct ReadScheduler {
 
     func queued(in lane: ReadLane) -> Int { queues[lane.rawValue].count }
 
-    /// The lane's last queued read if the lane is too far behind to accept more reads; otherwise `nil`.
+    /// Returns the lane's last queued read if the lane is too far behind to accept more reads; otherwise `nil`.
     func backlog(in lane: ReadLane, now: UInt64) -> Fetch? {
         guard let first = queues[lane.rawValue].first,
             queued(in: lane) >= Self.maximumQueued || now > first.since + Self.maximumDelay
@@ -57,7 +59,7 @@ struct ReadScheduler {
         fill(lane, pool: pool, now: now)
     }
 
-    /// Removes a completed read from its lane's window, and returns its fetch.
+    /// Removes a completed read, submits the next queued reads of its lane, and returns the completed read's `Fetch`.
     mutating func complete(_ id: UInt64, pool: ReaderPool, now: UInt64) -> Fetch? {
         guard let read = running.removeValue(forKey: id) else { return nil }
         runningCounts[read.lane.rawValue] -= 1

@@ -15,8 +15,8 @@ final class ReaderPool: Sendable {
         var completed: [Completion] = []
     }
 
-    /// The number of reader threads. The built-in backends serve 16 readers concurrently, so this leaves one each for
-    /// the event loop and the scrub.
+    /// The number of reader threads. The built-in backends serve 16 readers concurrently, so this leaves one reader
+    /// each for the event loop and the background integrity check (the scrub).
     static let threadCount = 14
 
     private let backend: any StorageBackend
@@ -25,7 +25,8 @@ final class ReaderPool: Sendable {
     private let notify: @Sendable () -> Void
     private let state = Mutex(State())
     private let threads = Mutex<[WorkerThread]>([])
-    /// Signalled once per read. A semaphore wakes one thread, whereas a `Monitor` would wake them all.
+    /// The semaphore that is signalled once per queued read. A semaphore wakes one thread, whereas a `Monitor` would
+    /// wake them all.
     private let work = DispatchSemaphore(value: 0)
 
     /// - Parameter notify: called on a reader thread when `takeCompleted` has something to return.

@@ -3,11 +3,11 @@ import KVProtocols
 /// A startup check that the backend still returns every record that was stored in it.
 ///
 /// Backends with their own page format rarely checksum their pages. A flipped bit in a page can hide a record, or
-/// expose an older record in its place, and no record checksum detects that. The digests do detect it, because they are
-/// written in the same batches as the records.
+/// expose an older record in its place, and no record checksum detects that. The partitions' digests (checksums over
+/// all keys and versions) do detect it, because they are written in the same batches as the records.
 struct BackendCheck {
-    /// The maximum number of records to check at startup. With more records, only the scrub compares them, at its own
-    /// pace, because reading them all would delay startup by seconds.
+    /// The maximum number of records to check at startup, because reading more would delay startup by seconds. A larger
+    /// backend is checked only by the scrub, which runs in the background.
     static let maximumRecords: UInt64 = 1 << 20
 
     private let backend: any StorageBackend
@@ -38,12 +38,12 @@ struct BackendCheck {
         var changed: Set<Int> = []
         var listed: UInt64 = 0
         var isComplete = true
-        // An estimated count can be far too low, so stop at the limit. The scrub compares the remaining partitions.
+        // An estimated count can be far too low, so stop at the limit. The scrub checks the remaining partitions.
         for (partition, digest) in digests.enumerated() where count != nil || listed <= BackendCheck.maximumRecords {
             var isReadable = true
             let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
-            // Tolerate an unreadable partition. Reads that need the unreadable part fail too, and this may be the last
-            // copy of the remaining records.
+            // Tolerate an unreadable partition, because this node may have the last copy of the remaining records.
+            // Later reads of the unreadable part report their own errors.
             guard isReadable else {
                 isComplete = false
                 continue
@@ -55,7 +55,8 @@ struct BackendCheck {
         return changed
     }
 
-    /// Scans a partition, and returns the digest of its records; `nil` if any record lacks a version.
+    /// Scans a partition, and returns the digest of its records; `nil` if any record lacks a version. Adds the number
+    /// of records to `listed`. If the scan reports corruption, clears `isReadable` and returns `nil`.
     private func list(
         _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
     ) throws(StorageError) -> PartitionDigest? {
