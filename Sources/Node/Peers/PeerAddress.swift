@@ -1,6 +1,7 @@
 public import KVProtocols
 
-/// A peer as listed in the cluster map: its address, and the minimum identity that it must present to be accepted.
+/// A peer as listed in the cluster map: its address, and the conditions that its identity must meet for a connection to
+/// be accepted.
 public struct PeerAddress: Hashable, Sendable {
     public var node: NodeID
     public var name: String
@@ -8,9 +9,11 @@ public struct PeerAddress: Hashable, Sendable {
     public var host: String
     public var port: Int
     public var incarnation: UInt64
-    /// The lowest boot counter that is accepted.
+    /// The lowest boot counter that is accepted. The counter increases with each start of the peer, so a lower value
+    /// reveals a rolled-back data directory.
     public var boot: UInt64
-    /// The earliest certificate that is accepted for this peer: see `NodeInfo.certifiedSince`.
+    /// The earliest accepted issue time of this peer's certificate, in seconds since 1970: see
+    /// `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
 
     public init(node: NodeID, name: String, host: String, port: Int, incarnation: UInt64, boot: UInt64) {
@@ -22,7 +25,8 @@ public struct PeerAddress: Hashable, Sendable {
         self.boot = boot
     }
 
-    /// The peer address of a node in the map; `nil` if its text is not `host:port` (`[host]:port` for IPv6).
+    /// Creates the address of a node in the cluster map; `nil` if its `peerAddress` is not `host:port` (`[host]:port`
+    /// for IPv6).
     public init?(_ info: NodeInfo) {
         guard let colon = info.peerAddress.lastIndex(of: ":"),
             let port = UInt16(info.peerAddress[info.peerAddress.index(after: colon)...]), port > 0
@@ -45,7 +49,7 @@ public struct PeerAddress: Hashable, Sendable {
 }
 
 extension PeerAddress: CustomStringConvertible {
-    /// `host:port`, as in the cluster map.
+    /// The address as `host:port`, in the format of the cluster map.
     public var place: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     public var description: String { "\(name) at \(place)" }

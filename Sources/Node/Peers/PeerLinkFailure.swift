@@ -1,4 +1,4 @@
-/// A peer without a link, and the reason.
+/// A peer to which this node has no working link, and the reason.
 public struct PeerLinkFailure: Hashable, Sendable {
     public enum Kind: Hashable, Sendable {
         /// The peer's host name does not resolve: its machine may be gone, or name resolution is currently failing.

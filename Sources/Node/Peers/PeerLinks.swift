@@ -13,15 +13,16 @@ public enum PeerEvent: Sendable {
 
 /// The links to other nodes, as seen by the node's core. A simulator replaces the sockets.
 public protocol PeerLinks: Sendable {
-    /// Queues messages, in order, without waiting. They are dropped if there is no connection or its queue is full,
-    /// because every sender resends messages that get no reply.
+    /// Queues messages, in order, without waiting. They are dropped if there is no connection or its queue is full.
+    /// That is safe, because every sender resends messages that get no reply.
     func send(_ messages: [PeerMessage], to node: NodeID)
 
     /// Whether a queue to the peer is at least half full. The other half is reserved for replication.
     func isCongested(_ node: NodeID) -> Bool
 
-    /// Sets the mark that a peer is sent if its handshake is rejected for a low boot counter. Without the mark, the
-    /// peer would not learn of its rollback, and could vote with nodes that are unaware of the rollback.
+    /// Records the last journal position that a peer announced. If the peer's handshake is later rejected for a low
+    /// boot counter, the mark is sent back to it. Without the mark, the peer would not detect that its data directory
+    /// was rolled back, and could vote with nodes that are unaware of the rollback.
     func remember(_ mark: JournalMark)
 }
 

@@ -8,7 +8,7 @@ public enum PeerMessage: Sendable {
     /// A request from one node to another, outside the state machines. It gets one reply with the same ID, or none.
     case request(id: UInt64, PeerRequest)
     case reply(id: UInt64, PeerReply)
-    /// A message for rollback detection. Since level 8.
+    /// A message for detecting a rolled-back data directory. Since cluster level 8.
     case journal(JournalMessage)
 }
 
@@ -16,7 +16,7 @@ public enum PeerMessage: Sendable {
 public enum JournalMessage: Hashable, Sendable {
     /// Requests a `remembered` message.
     case query
-    /// The last mark that the recipient announced to the sender, if any.
+    /// The response to `query`: the last mark that the recipient announced to the sender, if any.
     case remembered(JournalMark?)
     /// The sender's journal is durable up to this mark.
     case reached(JournalMark)
@@ -27,7 +27,8 @@ public struct JournalMark: Hashable, Sendable, Codable {
     public var node: NodeID
     public var incarnation: UInt64
     public var boot: UInt64
-    /// A random number for each process. It is needed because a restored copy reuses boot counters.
+    /// A random number that identifies the process. The boot counter is not enough, because a restored copy of a data
+    /// directory reuses boot counters.
     public var nonce: UInt64
     public var position: UInt64
 
@@ -39,8 +40,8 @@ public struct JournalMark: Hashable, Sendable, Codable {
         self.position = position
     }
 
-    /// Whether the mark has this identity's node ID and incarnation. A new ID or incarnation invalidates all earlier
-    /// marks.
+    /// Whether the mark has this identity's node ID and incarnation (the random ID of its data directory). A new node
+    /// ID or incarnation invalidates all earlier marks.
     public func belongs(to identity: NodeIdentity) -> Bool {
         node == identity.node && incarnation == identity.incarnation
     }
@@ -52,24 +53,24 @@ public enum PeerRequest: Hashable, Sendable {
     /// timeout is the remainder of the client's timeout.
     case operation(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Requests that the recipient forward the operation to the leader, because the sender has no link to the leader.
-    /// Since level 6.
+    /// Since cluster level 6.
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit` keys, in ascending order across
     /// all the partitions.
     case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool)
-    /// Stores a watch checkpoint. There is no reply. Since level 8.
+    /// Stores a watch checkpoint. There is no reply. Since cluster level 8.
     case saveCursor(checkpoint: UInt64, [UInt8])
-    /// Requests a watch checkpoint. Since level 8.
+    /// Requests a watch checkpoint. Since cluster level 8.
     case cursor(checkpoint: UInt64)
-    /// Requests the recipient's own record of this key.
+    /// Requests the record that the recipient's local replica has for this key.
     case replica(PartitionID, Key)
-    /// Continues a point-in-time scan of a partition that the recipient leads. Since level 8.
+    /// Continues a point-in-time scan of a partition that the recipient leads. Since cluster level 8.
     case backup(PartitionID, BackupRequest)
-    /// Raises the leader's ballot counter. The outcome is `.passed` once the counter has reached the given value. Since
-    /// level 8.
+    /// Raises the leader's ballot counter, and with it the versions of later writes. The outcome is `.passed` once the
+    /// counter has reached the given value. Since cluster level 8.
     case versionFloor(PartitionID, UInt64)
-    /// An opaque request to the application of a partition that the recipient leads. With `mayRelay`, a recipient that
-    /// is not the leader forwards the request. Since level 8.
+    /// An opaque request to the application (such as the Redis server) on the leader of a partition. With `mayRelay`, a
+    /// recipient that is not the leader forwards the request. Since cluster level 8.
     case application(PartitionID, [UInt8], mayRelay: Bool)
     /// Requests the changes in these partitions, which the recipient leads, to keys that begin with `prefix`. The reply
     /// is sent when there are changes, or after `waitMilliseconds` at the latest.
@@ -92,18 +93,19 @@ public struct WatchedPartition: Hashable, Sendable {
 public enum PeerReply: Hashable, Sendable {
     case outcome(Outcome)
     /// A page of a listing. `unavailable` lists the requested partitions that this node does not lead, or currently
-    /// cannot list completely because a record is corrupt or writes are stalled. `reach` is the key up to which
-    /// everything was examined, or `nil` if no keys follow. It may be greater than the last entry, and there may be no
-    /// entries.
+    /// cannot list completely because a record is corrupt or writes are stalled. `reach` is the key up to which all
+    /// keys were examined, or `nil` if no keys follow. `reach` may be greater than the last entry's key, and the page
+    /// may have no entries.
     case list([KeyRecord], reach: Key?, unavailable: [PartitionID])
     /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)
     case backup(BackupReply)
     case application([UInt8])
-    /// Changes, in order within each partition, and the positions that they reach in the requested partitions. `lost`
-    /// lists the partitions in which some changes are no longer available, and `unavailable` those that this node does
-    /// not lead. Since 0.5.0, `reached` omits the partitions on which the node cannot report yet.
+    /// The changes, in order within each partition. `reached` has the watcher's new position in the requested
+    /// partitions; since release 0.5.0, it omits the partitions on which the node cannot report yet. `lost` lists the
+    /// partitions in which some changes are no longer available, and `unavailable` the partitions that this node does
+    /// not lead.
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unavailable: [PartitionID])
 }
 

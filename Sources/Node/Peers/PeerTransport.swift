@@ -1,10 +1,11 @@
 public import KVProtocols
 
-/// The links of a running node, with their lifecycle and their state. `PeerNetwork` implements it over TCP and TLS, so
-/// that the node's core depends on neither. Any thread may call it, and only `start` and `shutdown` wait.
+/// The links of a running node, with their lifecycle and their state. `PeerNetwork` implements this protocol over TCP
+/// and TLS, so that the node's core depends on neither. Any thread may call the methods, and only `start` and
+/// `shutdown` wait.
 public protocol PeerTransport: PeerLinks {
     /// Starts listening and connecting to the peers. Set the peers first.
-    /// - Returns: the port.
+    /// - Returns: the port on which the transport listens.
     /// - Throws: if the transport cannot listen.
     func start() async throws -> Int
 
@@ -20,7 +21,7 @@ public protocol PeerTransport: PeerLinks {
     /// Reconnects to every peer under a new identity.
     func update(identity: NodeIdentity)
 
-    /// Sets `missedBy`.
+    /// Records which live peers cannot reach this node, for `missedBy`.
     func update(missedBy nodes: [NodeID])
 
     /// The live peers that cannot reach this node's peer address, according to the controller.

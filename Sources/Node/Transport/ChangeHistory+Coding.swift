@@ -2,8 +2,8 @@ internal import KVProtocols
 internal import KVReplication
 
 extension PeerSink {
-    /// Writes the floor (no version if `history` is `nil`), the ends, and then the key, record and transaction of each
-    /// change.
+    /// Writes the history's `floor`, its `ends`, and then the key, record and transaction of each change. A `nil`
+    /// history is written as an absent `floor`.
     mutating func put(history: ChangeHistory?) {
         put(history?.floor)
         guard let history else { return }

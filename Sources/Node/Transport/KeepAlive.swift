@@ -2,9 +2,9 @@ internal import NIOCore
 
 /// Decides when one side of an established connection sends a ping, and when it considers the other side dead.
 ///
-/// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such a
-/// connection the dialing side pings just often enough, and the accepting side only rarely. A failed peer is still
-/// detected within `silence`, on the connection that the peer dialed.
+/// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such an
+/// *idle* connection, the dialing side pings just often enough to prevent a timeout, and the accepting side pings only
+/// rarely. A failed peer is still detected within `silence`, on the connection that the peer dialed.
 struct KeepAlive {
     enum Action { case none, ping, idlePing, largePings, close }
 
@@ -24,8 +24,8 @@ struct KeepAlive {
         /// The time without messages after which the dialing side becomes idle. It is longer than `silence`, so that a
         /// message on a dead connection always leads to a timeout.
         var dialerIdleAfter: TimeAmount { silence * 2 }
-        /// The same time for the accepting side. It is longer still, so that pings continue for as long as the dialing
-        /// side expects them.
+        /// The time without messages after which the accepting side becomes idle. It is longer than `dialerIdleAfter`,
+        /// so that pings continue for as long as the dialing side expects them.
         var acceptorIdleAfter: TimeAmount { silence * 3 }
     }
 
@@ -51,10 +51,11 @@ struct KeepAlive {
         paddedAt = now
     }
 
-    /// Returns the action that is due.
+    /// Returns the action to take now.
     /// - Parameters:
-    ///   - mayIdle: whether all nodes understand idle pings.
-    ///   - isIdleRound: true once per `idleDialerPing`. Pings cost less CPU time when they are sent together.
+    ///   - mayIdle: whether all nodes support idle pings.
+    ///   - isIdleRound: whether all idle connections ping in this tick, which happens once per `idleDialerPing`. Pings
+    ///     cost less CPU time when they are sent together.
     mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
         if hasReceived { receivedAt = now }
         if hasSent { sentAt = now }
@@ -69,7 +70,8 @@ struct KeepAlive {
         }
         if now - receivedAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
         if isIdle, !isDialer { return !wasIdle || now - sentAt >= intervals.idleAcceptorPing ? .idlePing : .none }
-        // A route can change under an open connection, and small messages would not reveal the route's new MTU.
+        // A route can change while a connection is open, and small messages would not reveal that the new route has a
+        // wrong MTU.
         if isDialer, mayIdle, isIdleRound, now - paddedAt >= intervals.largePings {
             paddedAt = now
             return .largePings

@@ -2,11 +2,11 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// The messages that are sent in pieces, one message at a time. On a slow link each message takes longer than any
-/// resend timer, so duplicates and superseded messages are dropped.
+/// The messages that are sent in pieces, one message at a time. On a slow link, sending such a message takes longer
+/// than any resend timeout, so the queue drops duplicates and superseded messages.
 struct LargeMessageQueue: Sendable {
-    /// For how many calls of `tick` a sent message is remembered. A resend that was triggered while the message was in
-    /// the network, or was being decoded or stored, arrives within this time.
+    /// The number of ticks for which a sent message is remembered, so that duplicates are dropped. A resend that was
+    /// triggered while the message was in the network, or was being decoded or stored, arrives within this time.
     static let rememberedTicks: Int = 30
 
     private var waiting: [QueuedMessage] = []
@@ -66,8 +66,8 @@ struct LargeMessageQueue: Sendable {
         if let identity = queued.identity { sent.append((identity, Self.rememberedTicks)) }
     }
 
-    /// Ages the list of sent messages, so that a message can be sent again after a while. Its recipient may have
-    /// dropped it.
+    /// Ages the list of sent messages. A message must eventually be allowed to be sent again, because its recipient may
+    /// have dropped it.
     mutating func tick() {
         for index in sent.indices { sent[index].ticksLeft -= 1 }
         sent.removeAll { $0.ticksLeft <= 0 }

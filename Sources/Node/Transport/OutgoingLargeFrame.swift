@@ -1,14 +1,15 @@
 internal import KVProtocols
 internal import NIOCore
 
-/// A part of a large frame of messages, in a frame of its own, so that other messages can be sent in between.
+/// A part of a large frame of messages. Each part is sent in a separate frame, so that other messages can be sent in
+/// between.
 ///
 ///     0  length of the whole content u32   4  offset of this part u32   8 the part
 ///
-/// Since level 6 (`ClusterLevel.pieces`).
+/// Since cluster level 6 (`ClusterLevel.pieces`).
 struct PeerPiece {
     static let headerLength = 8
-    /// The length of a piece: a tenth of a second at 10 Mbit/s.
+    /// The maximum number of content bytes in a piece. Sending them takes a tenth of a second at 10 Mbit/s.
     static let length = 128 << 10
 
     var total: Int
@@ -30,7 +31,7 @@ struct PeerPiece {
         self.offset = Int(offset)
     }
 
-    /// The header of the piece. It is written directly before the part, which therefore need not be copied.
+    /// Encodes the header of the piece. The header is a separate buffer, so that the part need not be copied.
     func head(allocator: ByteBufferAllocator) -> ByteBuffer {
         var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + PeerPiece.headerLength)
         buffer.writeInteger(UInt32(1 + PeerPiece.headerLength + part.readableBytes), endianness: .little)
@@ -43,8 +44,8 @@ struct PeerPiece {
 
 /// A large frame that is sent in parts.
 struct OutgoingLargeFrame {
-    /// Whether the frame must be sent without interruption, as before level 6. All other messages then wait until the
-    /// frame has been sent.
+    /// Whether the frame must be sent without interruption, because pieces are not supported before cluster level 6.
+    /// All other messages then wait until the frame has been sent.
     let isWhole: Bool
     private let total: Int
     private var rest: ByteBuffer
@@ -59,7 +60,7 @@ struct OutgoingLargeFrame {
 
     var isFinished: Bool { rest.readableBytes == 0 }
 
-    /// The buffers to write next, in order.
+    /// Takes the next part of the frame, and returns the buffers to write for it, in order.
     mutating func next(allocator: ByteBufferAllocator) -> [ByteBuffer] {
         let offset = total - rest.readableBytes
         guard let part = rest.readSlice(length: min(PeerPiece.length, rest.readableBytes)), part.readableBytes > 0

@@ -1,8 +1,8 @@
 internal import KVPeers
 internal import NIOCore
 
-/// The small messages that a busy link cannot send yet. Flows are served round-robin, so a burst in one partition does
-/// not delay other partitions. No message is queued twice.
+/// The small messages that a busy link cannot send yet. They are queued by flow (`PeerMessage.Flow`), and the flows are
+/// served round-robin, so a burst in one partition does not delay other partitions. No message is queued twice.
 struct PeerBacklog: Sendable {
     private var queues: [PeerMessage.Flow: CircularBuffer<QueuedMessage>] = [:]
     /// The flows that have messages, in the order of their next turns.

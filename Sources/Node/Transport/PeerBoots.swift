@@ -1,4 +1,5 @@
-/// Uses boot counters to decide which of a peer's processes may connect.
+/// Decides which of a peer's processes may connect, based on its boot counter: the number of times that the peer's data
+/// directory has been opened.
 ///
 /// Any process that runs on a copy of the peer's data directory can connect with a higher counter. Therefore only the
 /// cluster map, and the process that responds at the peer's address, raise the counter permanently.
@@ -10,7 +11,7 @@ struct PeerBoots {
     }
 
     private(set) var confirmed: UInt64
-    /// The highest boot counter seen, including those of callers, which are the processes that connect to this node.
+    /// The highest boot counter seen, including the counters of inbound connections.
     private(set) var highest: UInt64
 
     init(_ boot: UInt64) {
@@ -18,10 +19,11 @@ struct PeerBoots {
         highest = boot
     }
 
-    /// Returns why a caller with this boot counter must be rejected; `nil` if it may connect.
+    /// Returns why an inbound connection with this boot counter must be rejected; `nil` if it may be accepted.
     /// - Parameters:
-    ///   - reached: the boot counter on the established connection to the peer's address.
-    ///   - isOtherProcess: whether the caller is not the process on that connection. A copy can have the same counter.
+    ///   - reached: the boot counter on this node's established outbound connection to the peer's address, if any.
+    ///   - isOtherProcess: whether the two connections lead to different processes. A process on a copy of the data
+    ///     directory can have the same counter.
     func objection(toCaller boot: UInt64, reached: UInt64?, isOtherProcess: Bool) -> Objection? {
         guard boot >= highest else { return .rolledBack }
         guard let reached else { return nil }
@@ -30,8 +32,8 @@ struct PeerBoots {
 
     mutating func accept(caller boot: UInt64) { highest = max(highest, boot) }
 
-    /// Records the boot counter of the process at the peer's address.
-    /// - Returns: `false` if that process was rolled back.
+    /// Records the boot counter of the process that this node reached by dialing the peer's address.
+    /// - Returns: `false` if that process's data directory was rolled back.
     mutating func reach(_ boot: UInt64) -> Bool {
         guard boot >= confirmed else { return false }
         self = PeerBoots(boot)

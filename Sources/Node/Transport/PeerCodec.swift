@@ -2,13 +2,13 @@ public import KVPeers
 public import NIOCore
 
 /// The format of frames between nodes: length u32 (of the rest), kind u8, content. Numbers are little-endian. A frame
-/// of messages contains them back to back: see `PeerSink+Message.swift`.
+/// of messages contains the messages back to back: see `PeerSink+Message.swift`.
 ///
 /// Most numbers have a fixed width, so that decoding a message takes one comparison and a few loads. However, a replica
-/// that was down receives a very large number of records, so each record is encoded as a delta from the previous one
+/// that was down receives a very large number of records, so each record is encoded as a delta from the previous record
 /// (`PeerWriter`).
 ///
-/// Frames have no checksum: TCP has one, and a record carries its own, which also covers the key.
+/// Frames have no checksum, because TCP has one and each record has a checksum that also covers its key.
 public enum PeerCodec {
     /// The maximum frame length in bytes, excluding the length prefix. It is enough for one message with a 64 MiB
     /// value.
@@ -18,7 +18,7 @@ public enum PeerCodec {
     /// The length at which a frame takes no further messages, so that a receiver can process one frame while the next
     /// is in transit.
     static let targetFrameLength = 256 << 10
-    /// The length of the prefix: length and kind.
+    /// The number of bytes before a frame's content: its length and its kind.
     package static let prefixLength = 5
 
     /// An upper bound on the length of a message in a frame. O(1), except for lists, which cost O(entries).
@@ -28,9 +28,10 @@ public enum PeerCodec {
         return sizer.count
     }
 
-    /// Encodes messages starting at `position` until the frame reaches its target length or no message is left, and
-    /// advances `position`. Returns `nil` if there were no messages left. Every message must be shorter than
-    /// `maximumFrameLength`. `measured` is the sum of the messages' `length`.
+    /// Encodes a frame with the messages starting at `position`, until the frame reaches its target length or no
+    /// message is left, and advances `position`. Every message must be shorter than `maximumFrameLength`.
+    /// - Returns: the frame, and in `measured` the sum of `length(of:)` for its messages; `nil` if no messages were
+    ///   left.
     public static func frame(
         of messages: [PeerMessage], from position: inout Int, allocator: ByteBufferAllocator
     ) -> (buffer: ByteBuffer, measured: Int)? {
@@ -38,7 +39,8 @@ public enum PeerCodec {
         return write(messages, from: &position, to: &buffer).map { (buffer, $0) }
     }
 
-    /// Like `frame`, but replaces the content of `buffer`. Returns the sum of the messages' `length`.
+    /// Encodes a frame like `frame`, but replaces the content of `buffer`. Returns the sum of `length(of:)` for the
+    /// encoded messages, or `nil` if no messages were left.
     static func write(_ messages: [PeerMessage], from position: inout Int, to buffer: inout ByteBuffer) -> Int? {
         var end = position
         var sizer = PeerSizer()

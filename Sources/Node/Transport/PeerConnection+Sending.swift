@@ -14,14 +14,14 @@ extension PeerConnection {
         fileprivate var largeFrame: OutgoingLargeFrame?
         /// The number of parts of the large frame that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsent = 0
-        /// Whether `drain` is running. `hasSentPart` records whether the kernel accepted a part during that run.
+        /// Whether `drain` is running.
         fileprivate var isBusy = false
         fileprivate var hasSentPart = false
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var left: Int { waiting.count - position }
 
-        /// Whether a frame is partly sent, so that nothing else can be sent.
+        /// Whether a frame that must not be interrupted is partly sent, so that nothing else can be sent.
         var isInsideFrame: Bool { largeFrame?.isWhole == true }
     }
 
@@ -37,16 +37,16 @@ extension PeerConnection {
         channel.writeAndFlush(frame, promise: nil)
     }
 
-    /// Limits the bytes that the kernel queues on a slow network, because later messages must wait behind them. On a
-    /// system without this option, the kernel queues more.
+    /// Limits the unsent bytes that the kernel queues, because on a slow network later messages must wait behind them.
+    /// On a system without `TCP_NOTSENT_LOWAT`, the kernel queues more.
     func keepQueueShort() {
         channel.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)), value: 128 << 10).whenFailure {
             _ in
         }
     }
 
-    /// Encodes queued messages while the channel accepts them. The rest stay queued, within the queue's limits, until
-    /// the channel is writable again.
+    /// Encodes and sends queued messages while the channel accepts them. The remaining messages stay queued, within the
+    /// queue's limits, until the channel is writable again.
     func drain() {
         guard !isClosed, isEstablished, outbox != nil, !sending.isBusy else { return }
         sending.isBusy = true

@@ -27,7 +27,7 @@ final class PeerConnection: ChannelInboundHandler {
     var isEstablished = false
     /// Whether the connection is closed. Further input is then ignored.
     private(set) var isClosed = false
-    /// The link's queue, once messages may be sent.
+    /// The queue of outgoing messages to the peer; `nil` until messages may be sent on this connection.
     var outbox: PeerOutbox?
     var keepAlive: KeepAlive
 
@@ -67,7 +67,7 @@ final class PeerConnection: ChannelInboundHandler {
             deliver()
             hub.malformed(self, error)
         }
-        // A partly received frame counts as traffic, because on a slow network a single frame can take seconds.
+        // A partly received frame is treated as traffic, because on a slow network a single frame can take seconds.
         if role == .accepted, let kind = unread.getInteger(at: unread.readerIndex + 4, as: UInt8.self),
             kind != PeerFrameKind.ping.rawValue
         {
@@ -88,7 +88,7 @@ final class PeerConnection: ChannelInboundHandler {
         if !isClosed { hub.received(delivered, on: self) }
     }
 
-    /// Reads one frame. Returns `false` if the frame is incomplete.
+    /// Reads and handles one frame. Returns `false` if the frame is incomplete.
     private func readFrame() throws(PeerCodecError) -> Bool {
         guard let length = unread.getInteger(at: unread.readerIndex, endianness: .little, as: UInt32.self) else {
             return false

@@ -9,8 +9,9 @@ enum PeerFrameKind: UInt8 {
     case welcome = 2
     /// A rejection instead of a welcome. The connection is closed afterwards.
     case rejected = 3
-    /// Shows that the sender is alive, when it has nothing else to send. Since level 8, content from the accepting
-    /// side announces that further pings will be rare: see `KeepAlive`. Content from the dialing side is padding.
+    /// Shows that the sender is alive, when it has nothing else to send. Since cluster level 8, a non-empty ping from
+    /// the accepting side announces that further pings will be rare: see `KeepAlive`. The content of a ping from the
+    /// dialing side is padding.
     case ping = 4
     case messages = 5
     /// A part of a large frame of messages: see `PeerPiece`.
@@ -27,9 +28,9 @@ struct PeerHello: Hashable {
     /// The node that the sender expects at the other end.
     var expectedPeer: NodeID
     /// A number that increases with each connection that a process dials, so that the older of two connections has the
-    /// lower number. Its upper half is a random ID of the process. A welcome has only that half.
+    /// lower number. The upper 32 bits are a random ID of the process. In a `welcome`, the lower 32 bits are zero.
     var generation: UInt64
-    /// The level of the sender's cluster map.
+    /// The cluster level in the sender's cluster map.
     var level = ClusterLevel.oldest
 
     /// The first `generation` of a new process.
@@ -64,8 +65,8 @@ struct PeerHello: Hashable {
     }
 
     /// Parses the handshake. The magic number and the cluster level come first at every level, so that all releases can
-    /// recognize each other. Any level that this release knows is accepted, regardless of this node's map, because one
-    /// of the two nodes always receives a newer map first.
+    /// recognize each other. Any level that this release supports is accepted, regardless of this node's cluster map,
+    /// because when the level is raised, one node receives the new map before the other.
     init(_ content: UnsafeRawBufferPointer) throws(PeerCodecError) {
         var reader = PeerReader(content)
         guard try reader.number(UInt32.self) == PeerHello.magic else { throw .malformed(.hello) }
@@ -88,7 +89,7 @@ struct PeerHello: Hashable {
     }
 }
 
-/// Frames that contain only a text, or nothing.
+/// Builds and parses the frames that carry neither messages nor a handshake: pings and rejections.
 enum PeerControlFrame {
     private static let maximumTextLength = 1024
 
@@ -100,8 +101,8 @@ enum PeerControlFrame {
         return buffer
     }
 
-    /// Pings that together exceed a jumbo frame. A path with a wrong MTU carries handshakes and small pings, but stalls
-    /// on these pings, as it would on the first real value.
+    /// Pings that together exceed a jumbo frame, to detect a network path with a wrong MTU. Such a path carries
+    /// handshakes and small pings, but stalls on these pings, as it would on the first real value.
     static let largePings: ByteBuffer = {
         var buffer = ByteBuffer()
         for _ in 0..<3 {

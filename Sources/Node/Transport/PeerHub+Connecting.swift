@@ -9,7 +9,7 @@ internal import NIOPosix
 extension PeerHub {
     // MARK: - Startup
 
-    /// Listens, then dials every known peer. Returns the port.
+    /// Starts listening, then dials every known peer. Returns the port on which it listens.
     func listen(host: String, port: Int) -> EventLoopFuture<Int> {
         guard phase == .idle else {
             return loop.makeFailedFuture(
@@ -43,8 +43,8 @@ extension PeerHub {
         return binding
     }
 
-    /// Adds a connection's handler to a new channel. Rejects unidentified connections beyond the limit, and all
-    /// connections during shutdown.
+    /// Adds a connection's handler to a new channel. Rejects an inbound connection if too many have not completed their
+    /// handshake, and rejects all connections during shutdown.
     func prepare(_ channel: any Channel, role: PeerConnection.Role) -> EventLoopFuture<Void> {
         channel.closeOnExec()
         let isInbound = role == .accepted
@@ -66,6 +66,7 @@ extension PeerHub {
     }
 
     /// Handles a closed connection, whichever side has closed it.
+    /// - Parameter dropped: the number of messages that the connection had not sent yet.
     func closed(_ connection: PeerConnection, dropped: Int) {
         guard let node = connection.node, let link = links[node] else {
             return linkState.count { $0.dropped += UInt64(dropped) }
@@ -96,7 +97,7 @@ extension PeerHub {
     /// Pings on connections without recent output, and closes those without recent input.
     private func tick() {
         let now = NIODeadline.now()
-        // A late tick shows that this process was delayed, and proves nothing about the peers, whose messages may not
+        // A delayed tick means that this process was paused. It proves nothing about the peers, whose messages may not
         // have been read yet.
         let wasDelayed = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
@@ -105,7 +106,8 @@ extension PeerHub {
         if isIdleRound { idleRoundAt = now + intervals.idleDialerPing }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
-                // The peer is not reading the final message, so stop waiting for it to be delivered.
+                // The connection was closed, but the peer is not reading the final message. Stop waiting for its
+                // delivery.
                 connection.channel.close(promise: nil)
                 continue
             }

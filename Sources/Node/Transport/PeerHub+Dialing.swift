@@ -51,8 +51,9 @@ extension PeerHub {
         }
     }
 
-    /// The addresses where the peer was last reached or seen. A peer connects from a random port, but listens on the
-    /// port in the map.
+    /// Returns the address to try instead of a DNS result: where this node last reached the peer, or where the peer
+    /// last connected from. The caller replaces the port, because a peer connects from a random port, but listens on
+    /// the port in the cluster map.
     private func remembered(_ link: PeerLink) -> [SocketAddress] {
         guard let lastReached = link.lastReached else { return link.lastSeen.map { [$0] } ?? [] }
         guard let lastSeen = link.lastSeen, lastSeen.ipAddress != lastReached.ipAddress else { return [lastReached] }
@@ -72,7 +73,7 @@ extension PeerHub {
         let dialled = ClientBootstrap(group: loop)
             .connectTimeout(TimeAmount(settings.connectTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // Heartbeats cannot overtake the data that the channel has buffered.
+            // Keep the buffer small, because heartbeats cannot overtake the data that the channel has buffered.
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 128 << 10))
             .channelInitializer { channel in self.prepare(channel, role: .dialled(node)) }
             .resolver(StaticResolver(loop: loop, addresses: targets))
@@ -129,7 +130,7 @@ extension PeerHub {
 
     func redialLater(_ link: PeerLink) {
         guard phase == .running, links[link.address.node] === link, link.redial == nil else { return }
-        // The backoff is reset only after a link that stayed up for a while.
+        // The backoff is reset only if the link had stayed up for at least `settings.silence`.
         if let since = link.establishedAt, NIODeadline.now() - since >= TimeAmount(settings.silence) {
             link.redialDelay = settings.redialMinimum
             link.failures = 0

@@ -5,7 +5,7 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 
-/// Reports missing links to operators: the log gets one entry when a link goes missing, and one when it is back.
+/// Reports link failures to operators: the log gets one entry when a link goes down, and one when it is up again.
 extension PeerHub {
     func updateFailure(_ link: PeerLink, now: NIODeadline) {
         guard phase == .running else { return }
@@ -33,8 +33,8 @@ extension PeerHub {
         link.isFailureLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(failure.cause)"
-        // The address has worked before and the machine responds, so the process has exited. The controller reports
-        // that.
+        // The address has worked before and the machine responds, so the process has exited. The controller reports the
+        // node as down, so a notice is enough here.
         if link.lastReached != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {

@@ -4,14 +4,14 @@ internal import KVSecurity
 internal import Logging
 internal import NIOCore
 
-/// Decides which connections are accepted.
+/// Handles the handshake, and decides which connections are accepted.
 extension PeerHub {
     /// Handles the handshake of a peer that has dialed this node.
     func hello(_ hello: PeerHello, on connection: PeerConnection) {
         if let objection = objection(to: hello, on: connection) ?? bootObjection(to: hello, on: connection)
             ?? staleness(of: hello)
         {
-            // Before both sides have the same map, unknown peers are normal.
+            // Until both sides have the same cluster map, unknown peers are normal.
             let isExpected = !hasIdentity || links[hello.identity.node] == nil
             reportRejection(objection, level: isExpected ? .info : .warning)
             sendMarkIfRolledBack(hello, on: connection)
@@ -31,12 +31,15 @@ extension PeerHub {
             level: level)
         connection.sendFrame(response.frame(.welcome, allocator: connection.channel.allocator))
         report(link)
-        // A restarted peer waits only briefly for this node's mark, so the link must not wait for the next redial.
+        // A restarted peer waits only briefly for this node to send back its `JournalMark`, so dial now instead of
+        // waiting for the next redial.
         if replaced == nil { dial(link) }
     }
 
-    /// Sends the peer its remembered mark if its boot counter is rejected. A peer with a higher boot counter gets the
-    /// mark too, because the connection to its previous process may stay open for longer than the peer waits for marks.
+    /// If a peer is rejected for its boot counter, sends it the last journal position that it announced
+    /// (`JournalMark`), so that it can detect a rollback of its data directory. A peer with a higher boot counter gets
+    /// the mark too, because the connection to its previous process may stay open for longer than the peer waits for
+    /// marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
@@ -48,7 +51,7 @@ extension PeerHub {
         if let frame { connection.sendFrame(frame.buffer) }
     }
 
-    /// Handles the mark that precedes a peer's rejection of this node's boot counter.
+    /// Handles the `JournalMark` that a peer sends before it rejects this node's boot counter.
     func receivedMark(of mark: JournalMark, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], isCertified(connection, as: link)
         else { return connection.close() }
@@ -83,8 +86,8 @@ extension PeerHub {
         connection.drain()
     }
 
-    /// Handles a peer's rejection of this node. One side's map may be out of date, so this node dials again, but
-    /// slowly.
+    /// Handles a peer's rejection of this node. One side's cluster map may be out of date, so this node dials again,
+    /// with the maximum delay.
     func refused(_ reason: String, on connection: PeerConnection) {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
@@ -109,7 +112,8 @@ extension PeerHub {
         connection.isEstablished = true
     }
 
-    /// Why the sender of this hello is rejected; `nil` if it is accepted.
+    /// Returns why the sender of this hello is rejected because of its identity or certificate; `nil` if both are
+    /// valid.
     private func objection(to hello: PeerHello, on connection: PeerConnection) -> String? {
         let other = hello.identity
         let who = "node \(other.node) (\(other.name))"
@@ -129,7 +133,8 @@ extension PeerHub {
         return nil
     }
 
-    /// Why this process of a known peer may not connect; `nil` when it may.
+    /// Returns why this process of a known peer is rejected: it was rolled back, or another process of the peer is
+    /// connected. Returns `nil` if neither applies.
     private func bootObjection(to hello: PeerHello, on connection: PeerConnection) -> String? {
         let other: NodeIdentity = hello.identity
         guard let link = links[other.node] else { return nil }
@@ -152,7 +157,8 @@ extension PeerHub {
             + "rolled back"
     }
 
-    /// The reason to reject a connection if the same process has already opened a newer one; otherwise `nil`.
+    /// Returns the reason to reject a connection if the same process has already opened a newer connection; otherwise
+    /// `nil`.
     private func staleness(of hello: PeerHello) -> String? {
         guard let incoming = links[hello.identity.node]?.incoming, incoming.boot == hello.identity.boot,
             hello.generation <= incoming.generation

@@ -5,10 +5,11 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 
-/// All links of a node, on one event loop: it dials, accepts and reports peers.
+/// Manages all links of a node on one event loop: dials peers, accepts their connections, and reports the links' state.
+/// A link is the pair of connections to and from one peer.
 ///
-/// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread, to which every call from
-/// elsewhere hops first.
+/// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread. Calls from other threads hop to
+/// that thread first.
 final class PeerHub: @unchecked Sendable {
     enum Phase {
         case idle, starting, running, closed
@@ -35,7 +36,7 @@ final class PeerHub: @unchecked Sendable {
     var links: [NodeID: PeerLink] = [:]
     /// Every open connection, by its channel.
     var connections: [ObjectIdentifier: PeerConnection] = [:]
-    /// The dials in progress, by generation.
+    /// The dials in progress, by their `PeerHello.generation`.
     var dials: [UInt64: EventLoopFuture<any Channel>] = [:]
     var lastGeneration: UInt64 = PeerHello.firstGeneration()
     /// The work in progress on other threads, by task number.
@@ -149,7 +150,7 @@ final class PeerHub: @unchecked Sendable {
 
     func drain(_ node: NodeID) { links[node]?.outgoing?.drain() }
 
-    /// Reports a link whose state has changed since the last report.
+    /// Notifies the node if the link has come up or gone down since the last report.
     func report(_ link: PeerLink) {
         guard link.isUp != link.isReportedUp else { return }
         link.isReportedUp = link.isUp
@@ -200,7 +201,7 @@ final class PeerHub: @unchecked Sendable {
         tasks[number] = done.map { _ in }
         done.assumeIsolated().whenComplete { result in
             self.tasks[number] = nil
-            // This fails only when the whole process is exiting.
+            // The future fails only when the whole process is exiting.
             if case .success(let value) = result { completion(value) }
         }
     }

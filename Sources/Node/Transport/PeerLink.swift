@@ -15,27 +15,27 @@ final class PeerLink {
     var boots: PeerBoots
     /// The peer's last announced journal mark: see `PeerLinks.remember`.
     var mark: JournalMark?
-    /// The generation of the current dial. Connections that result from older dials are closed.
+    /// The `PeerHello.generation` of the current dial. Connections that result from older dials are closed.
     var dialGeneration: UInt64?
     var redial: Scheduled<Void>?
     var redialDelay: Duration
     var establishedAt: NIODeadline?
     /// Whether the current dial is waiting for the peer's host name to be resolved.
     var awaitsName = false
-    /// `lastReached` is the address at which the peer last accepted this node, and `lastSeen` the address from which it
-    /// last connected. They are fallbacks for a host name that cannot be resolved.
+    /// The address at which the peer last accepted a connection from this node. It is a fallback for a host name that
+    /// cannot be resolved.
     var lastReached: SocketAddress?
     var lastSeen: SocketAddress?
-    /// The number of dials since the last successful one.
+    /// The number of failed dials since the last successful one.
     var failures = 0
     /// Why the last dial failed.
     var failure: String?
     /// Why the peer's host name currently does not resolve.
     var nameFailure: String?
-    /// When the link went down. `presentSince` is when it came up.
+    /// When the link went down; `nil` while it is up.
     var missingSince: NIODeadline?
     var presentSince: NIODeadline?
-    /// Whether the missing link was logged.
+    /// Whether the link's failure has been logged.
     var isFailureLogged = false
 
     init(_ address: PeerAddress, settings: PeerNetworkSettings) {
@@ -50,9 +50,9 @@ final class PeerLink {
     /// connections.
     var isUp: Bool { outgoing?.isEstablished == true && incoming != nil }
 
-    /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. Returns
-    /// `nil` if there is no connection to that process, or if it runs release 0.2.0 or older, whose welcome only
-    /// repeats the hello's number.
+    /// Whether the inbound connection with this `PeerHello.generation` comes from the process that responds at the
+    /// peer's address. Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or
+    /// older, whose welcome only repeats the hello's generation.
     func isProcessAtAddress(_ generation: UInt64) -> Bool? {
         guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.process(of: outgoing.generation)
         else { return nil }
@@ -65,7 +65,8 @@ final class PeerLink {
         if awaitsName { (awaitsName, dialGeneration) = (false, nil) }
     }
 
-    /// The delay before the next dial. It doubles each time, and has jitter so that two nodes do not stay synchronized.
+    /// Returns the delay before the next dial. It doubles each time, and has jitter so that two nodes do not stay
+    /// synchronized.
     func nextRedialDelay(_ settings: PeerNetworkSettings) -> TimeAmount {
         let now = redialDelay
         redialDelay = min(redialDelay * 2, settings.redialMaximum)

@@ -37,7 +37,7 @@ extension PeerMessage {
     /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)
-        /// Requests on behalf of clients, their responses, and notices.
+        /// The messages that belong to no partition: requests on behalf of clients, their responses, and journal marks.
         case requests
     }
 
@@ -59,7 +59,8 @@ extension PeerMessage {
         }
     }
 
-    /// Whether the message responds to a candidate, which repeats its request several times a second.
+    /// Whether the message is a response to a candidate. A candidate repeats its request several times a second, so
+    /// such responses are often duplicated.
     var isForElection: Bool {
         switch self {
         case .machine(_, _, .promised), .machine(_, _, .predecessor): true

@@ -23,7 +23,7 @@ public final class PeerNetwork: PeerTransport {
     /// or a node ID.
     /// - Parameters:
     ///   - listen: the address at which peers reach this node; port 0 lets the system choose.
-    ///   - certificates: enables mutual TLS; with `nil`, links are neither encrypted nor authenticated.
+    ///   - certificates: the certificates for mutual TLS; with `nil`, links are neither encrypted nor authenticated.
     public convenience init(
         identity: NodeIdentity, listen: (host: String, port: Int), group: any EventLoopGroup,
         settings: PeerNetworkSettings, certificates: ClusterCertificates? = nil, logger: Logger,
@@ -49,7 +49,7 @@ public final class PeerNetwork: PeerTransport {
 
     /// Starts listening and connecting to the peers. Set the peers first, because unknown peers are rejected and have
     /// to retry later.
-    /// - Returns: the port.
+    /// - Returns: the port on which the node listens.
     public func start() async throws(PeerNetworkError) -> Int {
         do {
             return try await hub.loop.flatSubmit { [hub, host, port] in hub.listen(host: host, port: port) }.get()
@@ -72,7 +72,8 @@ public final class PeerNetwork: PeerTransport {
     }
 
     /// Applies a new list of peers: dials new peers, disconnects peers that are no longer listed or have a different
-    /// incarnation, and redials changed addresses. The list may include the node itself. Returns immediately.
+    /// data directory (`incarnation`), and redials changed addresses. The list may include the node itself. Returns
+    /// immediately.
     public func update(peers: [PeerAddress]) {
         hub.loop.execute { [hub] in hub.setPeers(peers) }
     }
@@ -93,9 +94,8 @@ public final class PeerNetwork: PeerTransport {
 
     public func isCongested(_ node: NodeID) -> Bool { linkState.outbox(of: node)?.isHalfFull ?? false }
 
-    /// Sends messages from any thread. If called on the event loop, it writes them immediately if the link has
-    /// capacity. If called from another thread, it wakes the loop once for all messages that are sent before the loop
-    /// runs.
+    /// Sends messages, and may be called from any thread. On the event loop, it writes them immediately if the link has
+    /// capacity. From another thread, it wakes the loop once for all messages that are queued before the loop runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
         guard let outbox = linkState.outbox(of: node) else {
             return linkState.count { $0.dropped += UInt64(messages.count) }

@@ -1,9 +1,9 @@
 /// The timeouts and limits of a node's links.
 public struct PeerNetworkSettings: Hashable, Sendable {
-    /// The time without output after which a side of a connection sends a ping.
+    /// The time without sending after which one side of a connection sends a ping.
     public var ping: Duration = .milliseconds(200)
-    /// The time without input after which a connection is closed. It also applies to a connection on which no handshake
-    /// has arrived.
+    /// The read timeout: the time without input after which a connection is closed. It also applies to a connection on
+    /// which no handshake has arrived.
     public var silence: Duration = .milliseconds(1_000)
     /// The initial delay before redialing. It doubles up to `redialMaximum`, and is randomly shortened by up to half.
     public var redialMinimum: Duration = .milliseconds(20)
@@ -12,7 +12,8 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     public var connectTimeout: Duration = .seconds(1)
     /// The timeout for resolving a host name if there is a known address to fall back on.
     public var nameTimeout: Duration = .milliseconds(100)
-    /// The time after which a missing link can no longer be explained by a node that is starting.
+    /// How long a link may be down before the failure is logged and marked `isLasting`. A shorter outage may just be a
+    /// node that is starting.
     public var linkTimeout: Duration = .seconds(5)
     /// The limit on the estimated memory, in bytes, of the messages that are queued for one peer.
     public var maximumQueueBytes = 64 << 20

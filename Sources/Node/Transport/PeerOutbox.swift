@@ -5,19 +5,21 @@ internal import Synchronization
 /// The messages that are queued for one peer. Any thread fills the outbox, and the event loop drains it.
 ///
 /// Heartbeats must neither wait behind data nor be dropped because data fills the queue, or leaders could not show that
-/// they are alive. So the queue that is sent next holds the heartbeats and only a little data. The remaining data waits
-/// in a `PeerBacklog` or a `LargeMessageQueue`. The protocol tolerates messages that arrive out of order.
+/// they are alive. The *ready queue*, which is sent next, therefore holds the heartbeats and only a little data. The
+/// remaining data waits in a `PeerBacklog` or a `LargeMessageQueue`. The protocol tolerates messages that arrive out of
+/// order.
 final class PeerOutbox: Sendable {
-    /// The minimum length of a large message.
+    /// The size in bytes from which a message is treated as large.
     static let largeLength = PeerCodec.targetFrameLength
-    /// Like `largeLength`, for responses to a candidate, whose duplicates would saturate a slow link.
+    /// The size in bytes from which a response to a candidate is treated as large. It is lower than `largeLength`,
+    /// because duplicates of these responses would saturate a slow link.
     private static let largeElectionLength: Int = 16 << 10
-    /// How much data may be queued ahead of an urgent message: a tenth of a second at 10 Mbit/s.
+    /// How much data may be queued ahead of an urgent message. Sending it takes a tenth of a second at 10 Mbit/s.
     private static let readyBytes: Int = 128 << 10
     private static let turnBytes: Int = 64 << 10
 
     private struct State {
-        /// The messages that are sent next.
+        /// The ready queue: the messages that are sent next.
         var messages: [PeerMessage] = []
         /// The size of `messages`, and of messages that were taken and not yet released.
         var bytes = 0
@@ -46,7 +48,8 @@ final class PeerOutbox: Sendable {
         MemoryLayout<PeerMessage>.stride + PeerCodec.length(of: message)
     }
 
-    /// Appends the messages that fit, and drops the rest. If `wake` is `true`, the caller must wake the loop.
+    /// Appends the messages that fit, and drops the rest.
+    /// - Returns: whether the caller must wake the event loop, and the number of dropped messages.
     func append(_ messages: [PeerMessage]) -> (wake: Bool, dropped: Int) {
         var cost = 0
         for message in messages { cost += PeerOutbox.cost(of: message) }
@@ -68,8 +71,8 @@ final class PeerOutbox: Sendable {
         }
     }
 
-    /// Queues one message. Returns `false` if the message is dropped for lack of space. A duplicate that is skipped
-    /// does not count as dropped.
+    /// Queues one message. Returns `false` if the message is dropped for lack of space. Skipping a duplicate returns
+    /// `true`.
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
         let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
         if let identity = queued.identity { state.large.remove(supersededBy: identity) }

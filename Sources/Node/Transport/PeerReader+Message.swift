@@ -4,7 +4,7 @@ internal import KVReplication
 
 /// Decodes the layouts in `PeerSink+Message.swift` and `PeerSink+Request.swift`.
 extension PeerReader {
-    /// The next message; `nil` if it was skipped because its record does not match its checksum and key.
+    /// Reads the next message; `nil` if it was skipped because its record does not match its checksum and key.
     mutating func message() throws(PeerCodecError) -> PeerMessage? {
         let raw = try number(UInt8.self)
         let isRepeated = raw & PeerTag.isRepeated != 0

@@ -118,7 +118,7 @@ extension PeerReader {
 
     /// Reads an operation.
     /// - Parameter isNested: whether the operation is part of a transaction. A nested transaction is rejected, because
-    ///   a few bytes could otherwise cause a deep recursion. The same applies to `outcome`.
+    ///   a few bytes could otherwise cause a deep recursion. `outcome` rejects nested results for the same reason.
     private mutating func operation(isNested: Bool = false) throws(PeerCodecError) -> Operation {
         let raw = try number(UInt8.self)
         guard let tag = PeerOperationTag(rawValue: raw) else { throw .unknownTag(.operation, raw) }

@@ -1,9 +1,11 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// Reads fields from the untrusted bytes of a peer. Every length is checked against the remaining bytes before anything
-/// is read or allocated, so that no input can crash the process. A reader is valid only as long as the underlying
-/// memory is.
+/// Reads fields from the untrusted bytes of a peer. A method that is named after a field, such as `key()`, reads that
+/// field and advances past it.
+///
+/// Every length is checked against the remaining bytes before anything is read or allocated, so that no input can crash
+/// the process. A reader is valid only as long as the underlying memory is.
 struct PeerReader {
     private var cursor: UnsafeRawPointer?
     private(set) var left: Int
@@ -11,8 +13,9 @@ struct PeerReader {
     var context: PeerContext?
     private var lastKey = Key(unchecked: [])
     private var lastVersion = Version.zero
-    /// The number of bytes that keys may still share with earlier keys. This limit bounds the memory for a frame,
-    /// because a few bytes can encode a long key. Senders count whole keys when they fill a frame.
+    /// The number of bytes that keys may still copy from the prefixes of earlier keys. This limit bounds the memory for
+    /// a frame, because a few bytes can encode a long key. Senders stay within it, because they count each key's full
+    /// length when they fill a frame.
     private var sharedBytesLeft = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
@@ -20,7 +23,7 @@ struct PeerReader {
         left = bytes.count
     }
 
-    /// The next `length` bytes, for reads at fixed offsets within them.
+    /// Consumes and returns the next `length` bytes, for reads at fixed offsets within them.
     @inline(__always)
     mutating func take(_ length: Int) throws(PeerCodecError) -> UnsafeRawBufferPointer {
         guard left >= length, let start = cursor else { throw .truncated }
@@ -121,7 +124,7 @@ struct PeerReader {
         try take(12).ballot(at: 0)
     }
 
-    /// Makes the header's ballot the reference for the next version.
+    /// Records a new partition and header, and makes the header's ballot the reference for decoding the next version.
     @inline(__always)
     mutating func begin(_ context: PeerContext) {
         self.context = context

@@ -9,7 +9,7 @@ internal import Synchronization
 ///
 /// `@unchecked Sendable`: everything but the constants is used only on `loop`'s thread.
 final class PeerResolver: @unchecked Sendable {
-    /// The result of a lookup. Ports are 0.
+    /// The result of a lookup. The addresses have port 0.
     enum Resolution: Sendable {
         case found([SocketAddress])
         case failed(String)

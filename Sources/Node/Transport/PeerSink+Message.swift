@@ -2,13 +2,13 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
-/// The layout of messages between machines: tag u8, partition u16, epoch u64, ballot (u64, u32), purge epoch u64, then
-/// the fields of the case. With `PeerTag.isRepeated` in the tag, the fields from partition to purge epoch are omitted,
-/// and equal those of the previous machine message in the frame. Counts are u32; an optional is a flag byte, followed
-/// by its content if there is any.
+/// The layout of messages between partition state machines: tag u8, partition u16, epoch u64, ballot (u64, u32), purge
+/// epoch u64, then the fields of the case. With `PeerTag.isRepeated` in the tag, the fields from partition to purge
+/// epoch are omitted, and equal those of the previous state machine message in the frame. Counts are u32; an optional
+/// is a flag byte, followed by its content if there is any.
 ///
-/// Some fields are encoded as a delta from the previous one in the frame. A varint has seven bits per byte, lowest
-/// first.
+/// Keys and versions are encoded as a delta from the previous key or version in the frame. A varint has seven bits per
+/// byte, lowest first.
 ///
 ///     key      varint: the number of bytes shared with the previous key; varint: the number of remaining bytes, which
 ///              follow. Both are 0 for no key.

@@ -1,8 +1,9 @@
 internal import KVProtocols
 internal import KVReplication
 
-/// The encoder's output. The layout is defined once, generically: one pass counts the bytes, and the next writes them.
-/// Both passes are specialized, so that neither costs a call per field.
+/// A destination for encoded fields. The message layout is defined once, in extensions of this protocol, and runs in
+/// two passes: `PeerSizer` counts the bytes, and `PeerWriter` writes them. Both passes are specialized, so that neither
+/// costs a call per field.
 protocol PeerSink {
     /// Writes the beginning of a replication message: its tag, partition and header.
     mutating func start(_ tag: PeerTag, _ context: PeerContext)
@@ -149,7 +150,7 @@ struct PeerWriter: PeerSink {
 }
 
 extension UnsafeRawBufferPointer {
-    /// The length of the common prefix.
+    /// Returns the number of leading bytes that both buffers have in common.
     @inline(__always)
     func commonPrefixLength(with other: UnsafeRawBufferPointer) -> Int {
         let limit = Swift.min(count, other.count)

@@ -1,5 +1,5 @@
 /// The first byte of every message. Numbers are never reused and layouts never change: every addition gets a new tag,
-/// which is sent only once the cluster has reached the level that introduced it (`ClusterLevel`).
+/// which is sent only once the cluster has reached the level that introduced the tag (`ClusterLevel`).
 enum PeerTag: UInt8 {
     case preVote = 1
     case preVoteGranted = 2
@@ -29,18 +29,18 @@ enum PeerTag: UInt8 {
     case recentVersionsFound = 26
     case copyAll = 27
     case copiedAll = 28
-    // Level 6: with the quorum sizes of the membership.
+    // Since cluster level 6: these messages include the quorum sizes of the membership.
     case preVoteSized = 29
     case prepareSized = 30
     case installSized = 31
-    // Level 7.
+    // Since cluster level 7: these messages carry a transaction record.
     case promisedRegister = 32
     case register = 33
-    // Level 8.
+    // Since cluster level 8.
     case verify = 34
     case verified = 35
     case predecessor = 40
-    // Level 9.
+    // `apply` and `applied` exist since cluster level 9.
     case apply = 41
     case applied = 42
 
@@ -52,11 +52,11 @@ enum PeerTag: UInt8 {
     case replyReplica = 69
     case requestWatch = 70
     case replyChanges = 71
-    // Level 6.
+    // Since cluster level 6.
     case requestDetour = 72
-    // Level 7: each change is followed by its transaction.
+    // Since cluster level 7: each change is followed by its transaction.
     case replyChangesTogether = 73
-    // Level 8.
+    // Since cluster level 8.
     case requestBackup = 74
     case replyBackup = 75
     case requestVersionFloor = 76
@@ -76,9 +76,9 @@ enum PeerTag: UInt8 {
 /// How a version is encoded.
 enum PeerVersionTag: UInt8 {
     case none = 0
-    /// Ballot and sequence.
+    /// The ballot and the sequence follow in full.
     case whole = 1
-    /// The delta of the sequence. The ballot is that of the previous version.
+    /// Only the difference from the previous version's sequence follows. The ballot is unchanged.
     case sameBallot = 2
 }
 
@@ -94,9 +94,9 @@ enum PeerOperationTag: UInt8 {
     case delete = 3
     case increment = 4
     case barrier = 5
-    // Level 7.
+    // Since cluster level 7.
     case transaction = 6
-    // Level 8.
+    // Since cluster level 8.
     case expiringIncrement = 7
     case limitedTransaction = 8
 }
@@ -106,7 +106,7 @@ enum PeerConditionTag: UInt8 {
     case present = 1
     case absent = 2
     case version = 3
-    // Level 10.
+    // Since cluster level 10.
     case renewal = 4
 }
 
@@ -119,7 +119,7 @@ enum PeerOutcomeTag: UInt8 {
     case notANumber = 6
     case refused = 7
     case unknown = 8
-    // Level 7.
+    // Since cluster level 7.
     case transacted = 9
 }
 
@@ -138,7 +138,7 @@ enum PeerRefusalTag: UInt8 {
     case timeout = 5
     case failed = 6
     case full = 7
-    // Level 8.
+    // Since cluster level 8.
     case tooLarge = 8
 }
 

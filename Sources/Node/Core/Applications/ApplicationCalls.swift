@@ -2,8 +2,9 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// Sends application requests to the leaders of their partitions. Each request gets one attempt, because only the
-/// application knows whether a request can be repeated.
+/// Sends application requests to the leaders of their partitions. An application (`PartitionApplication`) is code that
+/// runs at a partition's leader, such as the executor of Redis commands. Each request gets one attempt, because only
+/// the application knows whether a request can be repeated.
 final class ApplicationCalls {
     private struct Call {
         let partition: PartitionID
@@ -12,15 +13,15 @@ final class ApplicationCalls {
         let deadline: UInt64
         let completion: (ApplicationReply) -> Void
         var onLeaderLoss: () -> Void = {}
-        /// When this node learned of another leader.
+        /// When this node learned that a node other than the recipient leads the partition.
         var supersededAt: UInt64?
     }
 
     /// How many milliseconds this node keeps relaying through a peer that can reach the leader.
     private static let relayMilliseconds: UInt64 = 1_000
     private static let relayedTimeout: UInt64 = 30_000
-    /// How long a call still waits after this node learns of another leader. The announcement of a leadership transfer
-    /// can overtake the previous leader's last responses.
+    /// How long a call keeps waiting after this node learns of another leader, because the announcement of a leadership
+    /// transfer can overtake the previous leader's last responses.
     private static let lastResponseMilliseconds: UInt64 = 50
 
     private let context: CoreContext

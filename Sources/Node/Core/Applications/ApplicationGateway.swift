@@ -3,7 +3,8 @@ package import KVReplication
 import KVSystem
 import KVPeers
 
-/// Sends requests to the application of any partition. Thread-safe.
+/// Sends requests to the application (`PartitionApplication`) that runs at the leader of any partition, such as the
+/// executor of Redis commands. Thread-safe.
 package protocol ApplicationGateway: Sendable {
     /// The cluster level, as far as this node knows.
     var level: Int { get }
@@ -21,7 +22,7 @@ package protocol ApplicationGateway: Sendable {
     /// Records, for the cluster's status, that a client's request has failed after `duration` without a response.
     func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64)
 
-    /// The partition's number of replicas and write quorum; `nil` without a cluster map.
+    /// Returns the number of replicas and the write quorum of the key's partition; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
     /// Checks whether this node is cut off: it has lacked the cluster map, or the links to too many replicas of the

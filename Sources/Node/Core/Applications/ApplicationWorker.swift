@@ -3,10 +3,10 @@ import KVReplication
 import KVStorage
 import KVSystem
 
-/// A thread for an application's long-running work. The core owns the storage, so each read is a round trip to the
-/// core.
+/// A thread for the long-running work of a `PartitionApplication`. Only the node's core (its event loop) may access the
+/// storage, so each read is a round trip to the core.
 final class ApplicationWorker: PartitionReader, Sendable {
-    /// Runs a closure in a turn of the core, or with `nil` if the core has stopped.
+    /// A function that runs a closure on the core's event loop. The closure receives `nil` if the core has stopped.
     typealias Mailbox = @Sendable (@escaping @Sendable (NodeCore?) -> Void) -> Void
 
     /// `@unchecked Sendable`: `ApplicationHost.offload` hands the closures' state to one thread at a time.
@@ -21,7 +21,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
         var isStopped = false
         var lastID: UInt64 = 0
         var runningID: UInt64 = 0
-        /// The unfinished jobs, and whether each is cancelled.
+        /// Whether each unfinished job is cancelled, by job ID.
         var isCancelled: [UInt64: Bool] = [:]
     }
 

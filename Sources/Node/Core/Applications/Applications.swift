@@ -1,7 +1,8 @@
 import KVProtocols
 import KVReplication
 
-/// Keeps an application for each partition that this node leads and that has received a request.
+/// Runs a `PartitionApplication`, such as the executor of Redis commands, for each partition that this node leads and
+/// that has received an application request.
 final class Applications {
     private let context: CoreContext
     private let replicas: Replicas
@@ -24,7 +25,7 @@ final class Applications {
         self.mailbox = mailbox
     }
 
-    /// Whether an outcome has arrived since the last `advance`.
+    /// Whether any application's operation has completed since the last `advance`.
     var hasNewOutcomes: Bool { running.contains { $0.host.hasNewOutcomes } }
 
     func leads(_ partition: PartitionID) -> Bool { replicas[partition]?.machine.isLeading == true }
@@ -32,8 +33,8 @@ final class Applications {
     func receive(
         _ request: [UInt8], in partition: PartitionID, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void
     ) {
-        // Without a quorum, an application would hold the request until one returns, and the caller would not know the
-        // outcome.
+        // Without a quorum, an application would hold the request until a quorum is reachable again, and the caller
+        // would not know the outcome.
         guard replicas[partition]?.machine.lacksQuorumToSync != true else { return reply(.refused(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)

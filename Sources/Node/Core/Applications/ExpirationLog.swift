@@ -1,8 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// Buffers the expirations of keys with a leading hash tag until an application takes them, because the application may
-/// start shortly after this node becomes the leader. Times are monotonic milliseconds.
+/// Buffers the expirations of keys that start with a hash tag, until a `PartitionApplication` takes them. The buffer is
+/// needed because the application may start shortly after this node becomes the leader. Times are monotonic
+/// milliseconds.
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 
@@ -26,7 +27,7 @@ final class ExpirationLog {
         return expirations
     }
 
-    /// Drops the tags that no application has taken within `retention`.
+    /// Drops the expirations of each tag that no application has taken within `retention`.
     func sweep(now: UInt64) {
         guard !tags.isEmpty, now >= nextSweep else { return }
         nextSweep = now + Self.retention / 5

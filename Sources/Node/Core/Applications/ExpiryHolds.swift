@@ -1,9 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// The key prefixes whose expiry an application has delayed, so that the keys it has read do not expire before its
-/// transaction compares them. For the replication protocol this is equivalent to a slow clock, which is safe: a key
-/// that was reported as expired has a tombstone. Times are in milliseconds since 1970.
+/// The key prefixes whose expiry a `PartitionApplication` has delayed, so that the keys it has read do not expire
+/// before its transaction compares them. For the replication protocol this is equivalent to a slow clock. That is safe,
+/// because a key that was reported as expired already has a tombstone. Times are in milliseconds since 1970.
 struct ExpiryHolds {
     static let maximumMilliseconds: UInt64 = 5_000
 
@@ -18,7 +18,7 @@ struct ExpiryHolds {
 
     mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
 
-    /// The time against which an operation checks expiry. Client operations always use the real time.
+    /// Returns the time against which an operation checks expiry. Client operations always use the real time.
     func wall(for pending: PendingOperation, at wall: UInt64) -> UInt64 {
         switch pending.origin {
         case .client, .batch, .peer, .detour: return wall

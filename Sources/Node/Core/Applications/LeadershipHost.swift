@@ -3,10 +3,10 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Gives an application access to its partition while this node is the partition's leader under one ballot.
+/// Gives a `PartitionApplication` access to its partition while this node is the partition's leader under one ballot.
 final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
-    /// How many milliseconds an application can delay a leadership transfer, during which clients wait.
+    /// The maximum time for which an application can delay a leadership transfer. Clients wait during the delay.
     private static let maximumDelayMilliseconds: UInt64 = 250
 
     let partition: PartitionID
@@ -88,8 +88,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
             })
     }
 
-    /// The operation's timeout in milliseconds. A large transaction gets a longer one, because it would otherwise be
-    /// retried while a slow link was still carrying it.
+    /// Returns the operation's timeout in milliseconds. A large transaction gets a longer timeout, because it would
+    /// otherwise be retried while a slow link was still carrying it.
     static func timeout(of operation: Operation) -> UInt64 {
         var bytes = 0
         if case .transaction(let transaction) = operation {
@@ -109,7 +109,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func directlyFollows(_ end: LeadershipEnd) -> Bool? {
         guard isCurrent, let replica = replicas[partition] else { return false }
-        // The expiration log may have dropped older expirations before the application took them.
+        // Only a recent election qualifies, because the expiration log may have dropped older expirations before the
+        // application took them.
         return replica.machine.directlyFollows(end, since: now - min(now, ExpirationLog.retention - 1))
     }
 

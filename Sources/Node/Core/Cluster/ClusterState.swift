@@ -6,7 +6,7 @@ import Logging
 
 /// This node's identity, cluster map and recovery fence. They come from the controller and are stored with the data.
 final class ClusterState {
-    /// The state that a process starts with.
+    /// The state that a process loads from the data directory at startup.
     struct Stored {
         var identity: NodeIdentity
         var map: ClusterMap?
@@ -18,7 +18,7 @@ final class ClusterState {
         var system = SystemImage()
     }
 
-    /// The last boot in which the node served under an ID.
+    /// The last boot in which the node served requests, and the node ID that it had then.
     struct Service: Hashable, Codable {
         let node: NodeID
         let boot: UInt64
@@ -62,7 +62,7 @@ final class ClusterState {
     var level: Int { map?.level ?? 0 }
     var isFenceDurable: Bool { context.storage.durable >= fencePosition }
     var isRolledBack: Bool { lostMark?.belongs(to: identity) == true }
-    /// Why the controller or a peer rejected this node, which then has no vote.
+    /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.
     var refusal: String? {
         controllerRefusal ?? (isRolledBack ? Self.rollbackReason : leftBehind == nil ? nil : Self.leftBehindReason)
     }
@@ -78,15 +78,17 @@ final class ClusterState {
     func note(refusal: String?) { controllerRefusal = refusal }
     func note(lost mark: JournalMark) { lostMark = mark }
 
-    /// Records that the node has served in this boot. If a recovery has dropped the node, its data may now have writes
-    /// that exist nowhere else.
+    /// Records that the node has served requests in this boot. If a recovery has dropped the node from the cluster, its
+    /// data directory may now have writes that exist nowhere else.
     func recordServing() {
         guard servedBoot != identity.boot else { return }
         service = Service(node: me, boot: identity.boot)
         context.save(service, as: Self.serviceName)
     }
 
-    /// Stores the first report that a recovery has dropped this node. Returns whether the report is new.
+    /// Stores the first report that a recovery has dropped this node from the cluster. Returns whether the report is
+    /// new.
+    /// - Parameter witness: the member that reported the recovery; `nil` for a separate controller.
     func recordDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
         let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
         guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
@@ -138,8 +140,8 @@ final class ClusterState {
         return true
     }
 
-    /// Raises the data directory's level if needed, and returns whether the directory may now store this level's
-    /// formats. After the level is raised, older releases reject the directory.
+    /// Raises the data directory's cluster level to `level` if it is lower. Returns whether the directory may now store
+    /// that level's formats. After the level is raised, older releases reject the directory.
     func mayStore(level: Int) -> Bool {
         guard level > context.storage.level else { return true }
         do {
@@ -152,8 +154,9 @@ final class ClusterState {
         }
     }
 
-    /// Adopts the incarnation that a recovery's map assigns to this node. A data directory that was restored from a
-    /// copy gets a new incarnation, so that the original machine is not mistaken for this node if it comes back.
+    /// Adopts the incarnation (the ID of the data directory) that a recovery's map assigns to this node. A data
+    /// directory that was restored from a copy gets a new incarnation, so that the original machine is not mistaken for
+    /// this node if it comes back.
     private func adoptIncarnation(from map: ClusterMap) {
         guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
         else { return }
@@ -165,7 +168,7 @@ final class ClusterState {
 }
 
 extension JSONEncoder {
-    /// Encodes equal values as equal bytes in every process.
+    /// An encoder that sorts keys, so that equal values have equal bytes in every process.
     static var sorting: JSONEncoder {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys

@@ -12,9 +12,10 @@ final class ControllerSession: Sendable {
         var objection: ControllerTrust.Objection?
         var explanation: String?
         var rejoinReason: String?
-        /// The controller that must be sent this node's `Holdings`; 0 means the next one that responds.
+        /// The ID of the controller that must be sent this node's `Holdings`; 0 means the next controller that
+        /// responds.
         var holdingsRecipient: UInt64?
-        /// The last controller that was sent the holdings unsolicited.
+        /// The ID of the last controller that was sent the holdings without requesting them.
         var lastHoldingsRecipient: UInt64?
         var checksum: (cluster: UInt64, epoch: UInt64, value: UInt32)?
         var setAsidePaths: [String]?
@@ -62,16 +63,17 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// The journal position to report to the controller: see `StartPosition`.
+    /// Returns the journal position to report to the controller: see `StartPosition`.
     func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.reported(durable) } }
     func welcomed() { state.locked { $0.position.welcomed() } }
 
-    /// The controller that must be sent this node's holdings. When this is not `nil`, the next heartbeat carries them.
+    /// The ID of the controller that must be sent this node's `Holdings`, the map and replicas that a recovery needs.
+    /// When this is not `nil`, the next heartbeat carries them.
     var holdingsRecipient: UInt64? { state.locked { $0.holdingsRecipient } }
 
     /// Makes the next heartbeat carry this node's holdings.
-    /// - Parameter controller: the controller to send the holdings to once, unsolicited; 0 if the controller requested
-    ///   them.
+    /// - Parameter controller: 0 if the controller requested the holdings. Otherwise the ID of a controller that did
+    ///   not request them, and is sent them only once.
     func scheduleHoldings(to controller: UInt64 = 0) {
         state.locked { state in
             guard controller == 0 || state.lastHoldingsRecipient != controller else { return }
@@ -88,7 +90,7 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// The checksum of the node's map. O(partitions) for a new map, O(1) after that.
+    /// Returns the checksum of the node's map. O(partitions) for a new map, O(1) after that.
     func checksum(of map: ClusterMap) -> UInt32 {
         state.locked { state in
             if let known = state.checksum, known.cluster == map.cluster, known.epoch == map.epoch { return known.value }
@@ -98,8 +100,8 @@ final class ControllerSession: Sendable {
         }
     }
 
-    /// The directories with this node's earlier data, which were moved aside when the node restarted as a new member;
-    /// `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
+    /// Returns the directories with this node's earlier data, which were moved aside when the node restarted as a new
+    /// member; `nil` once an operator has removed them all. Reads the disk at most every 10 seconds.
     func setAside(now: UInt64) -> [String]? {
         let known = state.locked { state -> [String]? in
             if state.setAsidePaths != nil, now < state.setAsideCheckedAt + Self.setAsideCheckMilliseconds {

@@ -17,22 +17,23 @@ struct ControllerTrust: Sendable {
     static let silenceMilliseconds: UInt64 = 5_000
     private static let maximumResponders = 8
 
-    /// The numbers of the controllers that responded within `silenceMilliseconds`, most recent last.
+    /// The IDs (`HeartbeatReply.controller`) of the controllers that responded within `silenceMilliseconds`, most
+    /// recent last.
     private var responders: [(number: UInt64, at: UInt64)] = []
     private(set) var isContested = false
     private var elected: (ballot: Ballot, at: UInt64)?
 
-    /// Records the ballot of an embedded controller, and returns whether that controller is the newest one. Elections
-    /// order embedded controllers, so alternating responses are not a conflict. The newest ballot is forgotten after
-    /// `silenceMilliseconds`, because restoring the voters from copies lowers their ballots.
+    /// Records the ballot of an embedded controller, and returns whether no newer controller is known. Ballots order
+    /// embedded controllers, so responses from two of them are not a conflict. The newest ballot is forgotten after
+    /// `silenceMilliseconds`, because restoring the controller's voters from backups lowers their ballots.
     mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
         if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
         (elected, responders, isContested) = ((ballot, now), [], false)
         return true
     }
 
-    /// Records which controller responded. A new number means a restarted controller. A number that reappears after
-    /// another one means that two controllers are running.
+    /// Records which controller process responded. A new ID means a restarted controller. An ID that reappears after a
+    /// different ID means that two controllers are running.
     mutating func noteResponse(_ number: UInt64, now: UInt64) {
         responders.removeAll { now >= $0.at + Self.silenceMilliseconds }
         if let known = responders.firstIndex(where: { $0.number == number }) {
@@ -61,7 +62,7 @@ struct ControllerTrust: Sendable {
 }
 
 extension ControllerTrust.Objection {
-    /// The problem and its remedy, for the status and the log.
+    /// Describes the problem and its remedy, for the status and the log.
     func explanation(cluster: UInt64, epoch: UInt64) -> String {
         switch self {
         case .contested:

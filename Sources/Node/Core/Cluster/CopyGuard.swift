@@ -2,8 +2,8 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Tracks whether this process is confirmed to be the node that its data directory names, or may be a copy of a node
-/// that is still running (docs/maintainers/protocol.md, "Copies").
+/// Tracks whether this process is confirmed to be the real node, or may be running on a copy of the data directory of a
+/// node that is still running (docs/maintainers/protocol.md, "Copies").
 final class CopyGuard: Sendable {
     private struct State {
         var isConfirmed: Bool = false
@@ -18,7 +18,7 @@ final class CopyGuard: Sendable {
     func confirm() { state.locked { $0.isConfirmed = true } }
     func rejectAsCopy() { state.locked { $0.isCopy = true } }
 
-    /// Marks the heartbeat if this process is unconfirmed or is a copy.
+    /// Flags the heartbeat if this process is unconfirmed or is a copy.
     /// - Parameter hasLink: whether a link to any peer is up. This confirms the process, because a link includes a
     ///   connection from the peer to the node's address, which a copy never receives.
     func describe(in heartbeat: inout Heartbeat, hasLink: Bool) {
@@ -28,12 +28,13 @@ final class CopyGuard: Sendable {
         if current.isCopy { heartbeat.isCopy = true }
     }
 
-    /// Suspends or resumes the peer links; call it after each heartbeat. Without a controller the links resume, because
-    /// electing a controller may need them.
+    /// Decides whether the peer links are suspended or resumed; call it after each heartbeat. If no controller
+    /// responds, the links resume, because electing a controller may need them.
     /// - Parameter reply: `nil` if the heartbeat got no reply.
-    /// - Returns: the identity to present to peers, if it changes. An identity without a cluster gets no links.
+    /// - Returns: the identity to present to peers, if it changes. The links are suspended by presenting an identity
+    ///   whose cluster ID is 0.
     func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
-        // A relayed map does not show whether there is a controller.
+        // A reply in which another node only relays the map does not show whether there is a controller.
         if let reply, reply.isRelay == true, reply.controller == nil { return nil }
         return state.locked { state in
             let suspends: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster

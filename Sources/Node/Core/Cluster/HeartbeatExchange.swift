@@ -6,13 +6,13 @@ import Logging
 /// The node's side of the heartbeat protocol, without I/O: builds heartbeats, and applies the controller's replies to
 /// the core. `Node` and the cluster simulation carry the messages.
 struct HeartbeatExchange: Sendable {
-    /// The next step after a reply.
+    /// What the caller must do after a reply.
     enum Step: Equatable, Sendable {
-        /// The reply came from a controller that this node does not trust.
+        /// Do nothing, because this node does not trust the sender of the reply.
         case ignored
         /// Send the next heartbeat after this many milliseconds, or at the usual interval if `nil`.
         case wait(Int?)
-        /// Call `install`.
+        /// Install the reply's map by calling `install`.
         case accepted
         /// Once the identity is durable, present it to peers, call `install`, and send the next heartbeat immediately.
         case newIdentity(NodeIdentity)
@@ -29,14 +29,14 @@ struct HeartbeatExchange: Sendable {
     let logger: Logger
     let copies = CopyGuard()
 
-    /// The time until the next heartbeat. The controller may request more frequent heartbeats, at most one every 50 ms.
-    /// It cannot request less frequent ones, because it relies on them to detect failed nodes.
+    /// Returns the time until the next heartbeat. The controller may request more frequent heartbeats, at most one
+    /// every 50 ms. It cannot request less frequent heartbeats, because it relies on them to detect failed nodes.
     static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
         guard let wanted else { return usual }
         return min(usual, UInt64(max(50, wanted)))
     }
 
-    /// Builds a heartbeat. The caller adds the state of the links, and the holdings if they are due.
+    /// Builds a heartbeat. The caller adds the state of the links, and the node's `Holdings` if they must be sent.
     func heartbeat(from report: CoreReport) -> Heartbeat {
         let (identity, now) = (report.identity, clock.monotonicMilliseconds())
         var heartbeat = Heartbeat(
@@ -78,23 +78,25 @@ struct HeartbeatExchange: Sendable {
         return heartbeat
     }
 
-    /// Applies the controller's reply to the core. Call it within a turn of the core.
+    /// Applies the controller's reply to the core. Call it on the core's event loop.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
         if copies.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
-        // A removed node can run a recovery of its own, which must not stop the cluster.
+        // A node that was removed from the cluster can run a recovery of its own. That recovery must not stop this
+        // node.
         if reply.isDropped == true, let host = reply.ballot?.node, cluster.map?.node(host) == nil { return .ignored }
-        // If the controller is embedded, a separate controller that still responds is running on a copy of its
-        // directory from before it was retired.
+        // Once the cluster uses an embedded controller, a reply without a ballot comes from a separate controller that
+        // runs on an old copy of its data directory, made before that controller was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
         if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
         core.peers.silent = reply.silent ?? []
-        // An operator's request to transfer leadership takes precedence over the backoff.
+        // An operator's request to transfer leadership takes precedence over the backoff between transfers.
         if reply.isYielding == true { core.peers.resetBackoff() }
         if let fence = reply.fence {
             if cluster.raiseFence(to: fence) { core.replicas.stepAll(.fence(fence)) }
-            // The controller repeats its request until it has the holdings. With a full disk, that may take hours.
+            // The holdings are sent only once the fence is durable, which may take hours with a full disk. The
+            // controller repeats its request until it has them.
             if cluster.isFenceDurable { session.scheduleHoldings() }
             return .wait(Self.recoveryMilliseconds)
         }
@@ -106,7 +108,8 @@ struct HeartbeatExchange: Sendable {
         case .welcome:
             session.welcomed()
             copies.confirm()
-            // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
+            // Clear a rejection only if the controller is up to date. A controller that lost its state, or runs on an
+            // old copy, does not know why this node was rejected.
             if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
                 cluster.note(refusal: nil)
                 core.rollback.welcome()
@@ -140,19 +143,22 @@ struct HeartbeatExchange: Sendable {
             var identity = cluster.identity
             (identity.cluster, identity.node) = (reply.cluster, reply.node)
             core.adopt(identity)
-            // This node may have to vote in a controller's election before any controller can welcome it.
+            // Clear any rejection now, because this node may have to vote in the election of an embedded controller
+            // before any controller can accept it.
             if reply.ballot != nil { cluster.note(refusal: nil) }
             return .newIdentity(identity)
         }
     }
 
-    /// Installs the map of an accepted reply, within a turn of the core.
-    /// - Returns: the identity to present to the map's nodes, which a recovery may change; `nil` if the map is fenced.
+    /// Installs the map of an accepted reply. Call it on the core's event loop.
+    /// - Returns: the identity to present to the map's nodes, which a recovery may change; `nil` if the map is older
+    ///   than the recovery fence.
     func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {
         guard map.epoch >= core.cluster.fence else { return nil }
         core.system.prepare(for: map)
         if core.cluster.adopt(map) {
-            // A recovery has already vetted this node, and no controller can welcome the node until it has voted.
+            // Clear any rejection, because the recovery has already checked this node, and no embedded controller can
+            // accept the node until the node has voted in its election.
             if map.system != nil, map.epoch == core.cluster.fence { core.cluster.note(refusal: nil) }
             core.replicas.install(map)
             core.system.install(map)

@@ -1,8 +1,8 @@
 import KVSystem
 import Synchronization
 
-/// Times the wait between two heartbeats. The wait ends early on an event that the controller is waiting for, such as a
-/// step in a partition move.
+/// The timer for the wait between two heartbeats. The wait ends early on an event that the controller is waiting for,
+/// such as a step in a partition move.
 final class HeartbeatTimer: Sendable {
     private struct State {
         var sleeper: Task<Void, Never>?

@@ -3,8 +3,8 @@ import KVProtocols
 import KVStorage
 
 /// Stores the cluster map in the node's metadata. A metadata value is limited to 1 MiB, and a map of 16,384 partitions
-/// is larger, so the map is stored in parts. There are two sets of parts, and a head that names the current set. The
-/// head is written last, so a crash during a write leaves the previous map intact.
+/// is larger, so the map is stored in parts. There are two sets of parts, and a header that names the current set. The
+/// header is written last, so a crash during a write leaves the previous map intact.
 extension NodeStorage {
     private struct Head: Codable {
         var set: Int
@@ -36,12 +36,12 @@ extension NodeStorage {
         do {
             if let old = try mapHead() { forgetParts(old) }
         } catch {
-            // Without a head the parts are never read; a later map overwrites them.
+            // Without a header the parts are never read; a later map overwrites them.
         }
         saveNodeMetadata(Self.headName, nil)
     }
 
-    /// The most recently saved map; `nil` if there is none.
+    /// Returns the most recently saved map; `nil` if there is none.
     /// - Throws: `.damaged` if the map is unreadable or has a different number of partitions, and the storage's errors.
     func savedMap(partitions: Int) throws -> ClusterMap? {
         guard let head = try mapHead() else { return nil }

@@ -6,8 +6,8 @@ import KVPeers
 
 extension NodeStorage {
     /// Loads the node's metadata and commits a higher boot counter, which must be durable before any peer sees it.
-    /// - Parameter newIncarnation: a random number above 0. It identifies this start, and becomes the incarnation if
-    ///   the data directory is new.
+    /// - Parameter newIncarnation: a random number above 0. It identifies this start. If the data directory is new, it
+    ///   also becomes the directory's ID (`NodeIdentity.incarnation`).
     /// - Throws: `.foreign` for another node's directory, `.damaged`, and the backend's errors.
     func boot(_ settings: NodeSettings, newIncarnation: UInt64) throws -> ClusterState.Stored {
         try checkMetadata(partitions: settings.partitions)

@@ -14,7 +14,7 @@ struct CoreReporter {
         core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         // An idle node calls its backend only for statistics, so only that call can reveal an outage.
         let outage: StorageError? = statisticsFailure?.isTemporary == true ? statisticsFailure : nil
-        // During an outage, a leader also fetches unreadable records from its peers. Those records do not count as
+        // During an outage, a leader also fetches unreadable records from its peers. Those records are not reported as
         // corrupt.
         let corrupt: Int = all.reduce(0) {
             $0 + max($1.store.corrupt.keys.count, outage == nil ? $1.machine.corruptCount : 0)
@@ -38,7 +38,7 @@ struct CoreReporter {
             unstable: core.peers.breaks.unstable(now: core.context.now), following: Self.following(members, core.peers))
     }
 
-    /// The node's map and replicas, for a recovery of the cluster.
+    /// Returns the node's map and replicas, for a recovery of the cluster.
     static func holdings(of core: NodeCore) -> Holdings {
         var partitions = core.replicas.partitions.compactMap { partition -> Holdings.Partition? in
             let state = core.context.storage.state(of: partition)

@@ -2,8 +2,8 @@ import Logging
 import KVSystem
 import Synchronization
 
-/// Reports on behalf of a core that does not respond. Backend reads can run on the core's event loop, so a hung read
-/// blocks the code that would otherwise report the hang.
+/// Detects that the node's core is blocked, and reports on its behalf. Backend reads can run on the core's event loop,
+/// so a hung read blocks the code that would otherwise report the hang.
 final class CoreWatchdog: Sendable {
     private struct State {
         var last: CoreReport?
@@ -11,8 +11,8 @@ final class CoreWatchdog: Sendable {
     }
 
     private static let interval = Duration.milliseconds(500)
-    /// How many intervals the core may take before it counts as blocked. Intervals are counted rather than timed, so
-    /// that a paused process is not mistaken for a blocked core.
+    /// How many intervals the core may take to respond before it is considered blocked. Intervals are counted rather
+    /// than timed, so that a paused process is not mistaken for a blocked core.
     private static let toleratedIntervals = 10
 
     private let state = Mutex(State())

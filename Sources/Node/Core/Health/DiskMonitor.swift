@@ -13,7 +13,7 @@ final class DiskMonitor {
     private var stallDetector = JournalStallDetector()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
-    /// When to log that a reserve is missing; `.max` once it has been logged.
+    /// When to log that a reserve is missing; `nil` if none is missing, and `.max` once the warning has been logged.
     private var reserveDeadline: UInt64?
 
     init(context: CoreContext, probe: DiskProbe?) {
@@ -51,7 +51,7 @@ final class DiskMonitor {
         isDegradationLogged = false
     }
 
-    /// Tracks and logs stalls, which produce no storage event.
+    /// Detects and logs stalls. They must be polled, because they produce no storage event.
     func tick() {
         if let hang = storage.hang { noteDegraded(hang) }
         if !isPoolFailureLogged, let error = context.prefetcher.failure {

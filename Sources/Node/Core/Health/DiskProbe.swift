@@ -22,7 +22,8 @@ final class DiskProbe: Sendable {
     /// paused, which is not the disk's fault.
     private static let maximumGapMilliseconds: UInt64 = 500
 
-    /// Runs the sync, which may block forever and so must not run on an event loop or Swift's cooperative pool.
+    /// The queue that runs the sync, which may block forever and so must not run on an event loop or Swift's
+    /// cooperative pool.
     private let queue = DispatchQueue(label: "kv.disk-probe")
     private let state = Mutex(State())
     private let logger: Logger
@@ -41,7 +42,9 @@ final class DiskProbe: Sendable {
     /// How long the current sync has been running; 0 when there is none.
     var pendingMilliseconds: UInt64 { state.locked { $0.isSyncing ? $0.elapsed : 0 } }
 
-    /// Starts a sync if one is due; at most one runs at a time. Call it several times a second.
+    /// Starts a sync if the journal has been idle for `intervalMilliseconds` and no sync is running. Call it several
+    /// times a second.
+    /// - Parameter durable: the journal's durable position.
     func tick(durable: UInt64, now: UInt64) {
         let isDue = state.locked { state in
             state.elapsed =

@@ -12,7 +12,7 @@ struct DiskSize {
         bytes = statvfs(directory, &disk) == 0 ? UInt64(disk.f_blocks) * UInt64(disk.f_frsize) : 0
     }
 
-    /// The disk's size and free space; `nil` if the size is unknown or the backend has no files.
+    /// Returns the disk's size and free space; `nil` if the size is unknown or the backend has no files.
     func disk(_ metrics: BackendStatistics) -> Traffic.Disk? {
         guard bytes > 0, metrics.bytesFree > 0 || metrics.bytesOnDisk > 0 else { return nil }
         return Traffic.Disk(size: bytes, free: metrics.bytesFree)

@@ -2,16 +2,23 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Tracks full disks, here and on peers, and applies the `SpacePolicy` to operations and messages.
+/// Tracks whether the disks of this node and its peers are full, and applies the `SpacePolicy` to operations and
+/// messages.
+///
+/// A full disk may still accept deletes, `ReclaimNote`s, and *removals*: writes that remove elements from a value, such
+/// as a pop from a list.
 final class DiskState {
-    /// How often a node with a full disk repeats its notice, in milliseconds. A busy link may drop a notice.
+    /// How often a node with a full disk repeats that notice to its peers, in milliseconds, because a busy link may
+    /// drop a notice.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.standardUnit`. The
-    /// ballast covers smaller writes if the disk has filled up since it was last measured.
+    /// The size above which a write triggers a new measurement of free space, in units of `Reserves.standardUnit`. If
+    /// the disk has filled up since it was last measured, smaller writes still fit into the reserved space (the
+    /// ballast).
     private static let largeWriteUnits = 8
-    /// How many pause notes (`ReclaimNote.isPause`) may use the reserves until the disks have space again. They are
-    /// limited because any client can send them.
+    /// How many pause notes may use the reserved space until the disks have free space again. A pause note is the
+    /// marker with which a restore pauses an application (`ReclaimNote.isPause`). The number is limited because any
+    /// client can send them.
     static let maximumPauseNotes = 256
 
     let monitor: DiskMonitor
@@ -19,10 +26,10 @@ final class DiskState {
     private let storage: NodeStorage
     private let cluster: ClusterState
     private let peers: Peers
-    /// When each peer last reported a full disk. A leader needs this because a write that too few replicas can store
-    /// stays unresolved, and its key is unreadable until enough replicas can store the write.
+    /// When each peer last reported a full disk. A leader must not propose a write that too few replicas can store,
+    /// because the write would stay unresolved, and its key would be unreadable until enough replicas can store it.
     private var fullPeers: [NodeID: UInt64] = [:]
-    /// The full peers that had space for removals at their last notice.
+    /// The peers with a full disk that still had space for removals at their last notice.
     private var peersTakingRemovals: Set<NodeID> = []
     private var lastNotice: (sentAt: UInt64, takesRemovals: Bool)?
     private var allowance: WriteAllowance
@@ -54,8 +61,8 @@ final class DiskState {
 
     var isAnyFull: Bool { rejectsWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
 
-    /// The nodes with a full disk: see `PartitionMachine.fullNodes`. If this node cannot even store deletes, the full
-    /// peers are omitted, because any peer is a better leader.
+    /// Returns the nodes with a full disk: see `PartitionMachine.fullNodes`. If this node cannot even store deletes,
+    /// the peers are omitted, because any peer is a better leader.
     func fullNodes() -> [NodeID] {
         let own: [NodeID] = rejectsWrites ? [cluster.me] : []
         guard !fullPeers.isEmpty, own.isEmpty || storage.isDiskLow, !storage.isStuck else { return own }
@@ -83,7 +90,7 @@ final class DiskState {
 
     // MARK: Admission
 
-    /// Whether this node, as the leader, may propose the write.
+    /// Decides whether this node, as the leader, may propose the write.
     /// - Parameter mayStoreReclaimNotes: whether the write comes from an application; see `ReclaimNote`.
     func admit(
         _ operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
@@ -119,7 +126,7 @@ final class DiskState {
         return decision
     }
 
-    /// Whether there is no space to store the message's records. The sender resends the message later.
+    /// Whether there is no space to store the message's records. The sender resends such a message later.
     func isTooFull(for message: Message) -> Bool {
         guard let bytes = message.storedBytes else { return false }
         let decision = policy(for: bytes).decide(asFollower: bytes)
@@ -140,7 +147,7 @@ final class DiskState {
         }
     }
 
-    /// Whether `isTooFull` is false for each of the records, and for all together.
+    /// Whether a follower has space for each of these records and for all of them together, by the rule of `isTooFull`.
     func hasSpace(for writes: [KeyRecord]) -> Bool {
         let bytes = writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) }
         return storage.spacePolicy(for: bytes).decide(asFollower: bytes) == .accept
@@ -153,16 +160,16 @@ final class DiskState {
 
     /// Whether to store a message despite `isTooFull`, because the nodes with space do not form a write quorum.
     ///
-    /// The leader then admits no new values, so the message's value was in flight or was left by an earlier leader.
-    /// Until that value is committed, it blocks transactions on its keys and scans of its partition, and therefore the
-    /// deletes that would free space. The value needs space only in the journal, because a flush that finds the disk
-    /// full applies later deletes first.
+    /// Without such a quorum, the leader admits no new values, so the message's value was already in flight or was left
+    /// by an earlier leader. Until that value is committed, it blocks transactions on its keys and scans of its
+    /// partition, and therefore the deletes that would free space. The value needs space only in the journal, because a
+    /// flush that finds the disk full applies later deletes first.
     func storesDespiteFullDisk(
         for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?
     )
         -> Bool
     {
-        // No commit waits for a repair.
+        // `copyAll` belongs to a repair, and no commit waits for a repair.
         if case .copyAll = message { return false }
         guard rejectsWrites, !storage.isJournalBlocked, !monitor.isJournalStalled,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
@@ -178,14 +185,15 @@ final class DiskState {
     /// The journal space needed for the writes of all transactions in progress.
     private var pendingTransactionBytes: Int { storage.unapplied.bytes { _, _ in true } }
 
-    /// The journal space needed for the writes of transactions in progress that take precedence over the message. If
-    /// there is not enough space for all transactions, some must still finish, so that deletes in their partitions can
-    /// free space for the rest.
+    /// Returns the journal space needed for the writes of transactions in progress that take precedence over the
+    /// message. If there is not enough space for all transactions, some must still finish, so that deletes in their
+    /// partitions can free space for the other transactions.
     private func pendingTransactionBytes(before message: Message, in partition: PartitionID) -> Int {
         guard case .accept(_, let record) = message, storage.unapplied.contains(record.version, in: partition) else {
             return storage.unapplied.bytes { other, _ in other != partition }
         }
-        // A leader cannot drop its own writes.
+        // The message belongs to a transaction in progress. Only the transactions that this node leads take precedence,
+        // because a leader cannot drop its own writes.
         return storage.unapplied.bytes { _, leader in leader == cluster.me }
     }
 
@@ -209,7 +217,8 @@ final class DiskState {
         forgetOldNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }
-        // If there is no quorum even with the full peers, the missing quorum is the reason to report.
+        // If there is no quorum even with the full peers, the client should get a quorum error rather than a disk-full
+        // error.
         return membership.isWriteQuorum(reachable, policy: policy)
             && !membership.isWriteQuorum(
                 reachable.filter { fullPeers[$0] == nil || accepting.contains($0) }, policy: policy)

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// A node's recent failed requests, grouped into series for its heartbeats. Times are monotonic milliseconds.
+/// A node's recent failed requests, for its heartbeats. Consecutive failures of the same kind are grouped into a
+/// *series*. Times are monotonic milliseconds.
 struct FailureLog {
     struct Source: Hashable {
         let isWrite: Bool
@@ -15,8 +16,8 @@ struct FailureLog {
         var partitions: [PartitionID: UInt64] = [:]
     }
 
-    /// The assumed delay before a client retries. A failure stays current until such a client would have seen its next
-    /// failure.
+    /// The assumed delay before a client retries. A partition is considered to be failing until such a client would
+    /// have seen its next failure.
     private static let retryDelay: UInt64 = 3_000
     private static let defaultTimeout: UInt64 = 5_000
     /// How long a series is still reported after its last failure. A client may send each request to a different node,

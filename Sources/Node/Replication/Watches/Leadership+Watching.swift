@@ -7,7 +7,7 @@ public enum Changes: Hashable, Sendable {
     case reported([ChosenChange], upTo: Version)
     /// Some changes can no longer be reported. The watch continues from `upTo`.
     case lost(upTo: Version)
-    /// The node will be able to respond shortly.
+    /// The leader cannot report the changes yet, but will be able to shortly.
     case notYet
     /// The node is not the leader, or a later leader has replaced it.
     case notLeading
@@ -15,14 +15,15 @@ public enum Changes: Hashable, Sendable {
 
 /// Serves watches.
 ///
-/// A partition's versions have the same order as its changes, because a leader begins once it knows all earlier chosen
-/// records, and numbers its writes. The version of the last reported change is therefore a position in the history of
-/// all leaders. Any leader can continue from it, as far back as it remembers changes.
+/// A partition's versions have the same order as its changes, because a leader serves watches only once it knows all
+/// earlier chosen records, and gives its writes ascending sequence numbers. The version of the last reported change is
+/// therefore a position in the history of all leaders. Any leader can continue from that position, as far back as it
+/// remembers changes.
 ///
-/// Only chosen records are reported. No confirmation is needed, because a chosen record stays chosen regardless of the
-/// current leader.
+/// Only chosen records are reported. The members need not confirm the leadership first, because a chosen record stays
+/// chosen regardless of the current leader.
 extension Leadership {
-    /// See `PartitionMachine.changes`.
+    /// Returns the changes after `version` for a watcher; see `PartitionMachine.changes`.
     mutating func changes(
         after version: Version?, prefix: [UInt8], limit: Int, of replica: inout ReplicaState, now: UInt64,
         store: some ReplicaStore
@@ -40,7 +41,8 @@ extension Leadership {
         guard let (next, floor) = log.map({ ($0.next, $0.floor) }), log?.isSilent == false else { return .notYet }
         let newest = Version(ballot: ballot, sequence: next - 1)
         guard let version else { return .reported([], upTo: newest) }
-        // No leader has reported this version: neither this one nor a later one.
+        // If the watcher's version is newer than the log, no leader has reported it: neither this leader nor a later
+        // one.
         guard version <= newest else { return .lost(upTo: newest) }
         if version.ballot < ballot, log?.skips(version) == true { return .lost(upTo: newest) }
         let dropped = version < floor ? log?.droppedChanges(of: prefix, after: version) : []
@@ -60,9 +62,9 @@ extension Leadership {
 
     /// Checks a watcher's version that has the ballot of a later leader.
     ///
-    /// Either that leader exists, and this one was deposed, or the version is invalid: it was made up, or dates from
-    /// before the members' data directories were restored to an earlier state. The version is proven invalid once R
-    /// members have confirmed this leader after the watch request.
+    /// Either that leader exists and has replaced this node, or the version is invalid: it was made up, or dates from
+    /// before the members' data directories were restored to an earlier state. The version is proven invalid once a
+    /// read quorum has confirmed this leader after the watch request.
     /// - Returns: the response for the watcher, or `nil` if the version is proven invalid.
     private mutating func checkLaterLeader(_ version: Version, heartbeatInterval: UInt64, now: UInt64) -> Changes? {
         guard now < confirmation.confirmedAt + 4 * heartbeatInterval else { return .notLeading }
@@ -76,8 +78,9 @@ extension Leadership {
         return .notYet
     }
 
-    /// Recovers the changes between `version` and the start of the log from the recent changes that this node stored as
-    /// a follower. The result is `.absent` if a change may be missing, or there are too many changes.
+    /// Extends the log back to `version`, using the recent changes that this node stored as a follower. The result is
+    /// `.absent` if a change may be missing, or there are too many changes.
+    /// - Parameter floor: the version at which the log starts now.
     private mutating func recover(
         after version: Version, downFrom floor: Version, of replica: inout ReplicaState, store: some ReplicaStore
     ) -> Found<Void> {
@@ -105,8 +108,8 @@ extension Leadership {
         return .found(())
     }
 
-    /// The records for these versions of one key, in ascending order. They come from `kept`, and the newest may come
-    /// from the store. The result is `.absent` if a record is no longer available.
+    /// Returns the records for these versions of one key, in ascending order. They come from `kept`, and the newest may
+    /// come from the store. The result is `.absent` if a record is no longer available.
     private func entries(
         _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout ReplicaState,
         store: some ReplicaStore
@@ -134,20 +137,20 @@ extension Leadership {
         return .found(entries)
     }
 
-    /// Given all records of one key in ascending order, returns those that took effect: the newest, and each earlier
-    /// one on which its successor was based. The result is `nil` if that cannot be determined.
+    /// Given all records of one key in ascending order, returns those that took effect: the newest record, and each
+    /// earlier record on which its successor was based. The result is `nil` if that cannot be determined.
     ///
-    /// A leader evaluates each write against the previous one, so the writes of one ballot take effect together or not
-    /// at all. For each record that this node had when it was elected, there are three cases:
+    /// A leader evaluates each write against the previous write, so the writes of one ballot take effect together or
+    /// not at all. For each record that this node had when it was elected, there are three cases:
     ///
     /// - The record was chosen.
     /// - This node restamped the record.
     /// - This node wrote the key for a client without knowing the record. No client has then seen the record, so it can
     ///   be treated as having taken effect.
     ///
-    /// The only records that never took effect are those newer than the restamped version. If the successor came from
-    /// another leader, this node cannot tell: unless both records have the same value, that leader may have settled any
-    /// record.
+    /// The only records that never took effect are those newer than the restamped version. If another leader wrote the
+    /// successor, this node cannot determine which record that leader based it on, unless both records have the same
+    /// value.
     private func chosen(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
         var chosen: [Record] = []
         var later: RecentRecords.Entry?
@@ -167,7 +170,7 @@ extension Leadership {
         return chosen
     }
 
-    // MARK: - The log
+    // MARK: - The change log
 
     private mutating func beginLog(now: UInt64) {
         if log == nil {
@@ -189,7 +192,7 @@ extension Leadership {
         if let history = replica.logTransfer.takeHistory(replica.electorate) { log?.inherit(history, under: ballot) }
     }
 
-    /// Keeps the log for the next leader, unless a proposal that the log lacks could still be committed.
+    /// Saves the log for the next leader, unless a proposal that the log lacks could still be committed.
     func retireLog(of replica: inout ReplicaState) {
         guard replica.logTransfer.isEnabled, let log, !log.isProvisional, log.next == proposals.next else { return }
         // The limit is lower with more partitions, because all their logs share the same links during a shutdown.
@@ -225,6 +228,6 @@ extension Leadership {
 }
 
 extension Record {
-    /// Whether a leader may have restamped this record as `other`.
+    /// Whether both records have the same value and expiry time, so that `other` may be a restamp of this record.
     fileprivate func hasContent(sameAs other: Record) -> Bool { value == other.value && expiresAt == other.expiresAt }
 }

@@ -1,11 +1,11 @@
 public import KVProtocols
 
-/// The end of the change log of a leader that stepped down with all its proposals committed.
+/// The newest changes in the change log of a leader that stepped down with all its proposals committed.
 public struct ChangeHistory: Hashable, Sendable {
     /// The version at which the history starts. `changes` has every committed change after it, in order.
     public var floor: Version
     public var changes: [ChosenChange]
-    /// The last version of each leader that kept this log, in order.
+    /// The last version written by each of the leaders that contributed to this log, oldest first.
     public var ends: [Version]
 
     public init(floor: Version, changes: [ChosenChange], ends: [Version]) {
@@ -17,9 +17,9 @@ public struct ChangeHistory: Hashable, Sendable {
 
 /// Passes the change log from one leader to the next, so that watches continue without a reset.
 ///
-/// The log has a gap if a third leader committed anything between the two. With its promise, each replica therefore
-/// reports the last leader that it followed. The new leader uses the log only if every write quorum contains a replica
-/// that followed no leader later than the one that wrote the log.
+/// The log has a gap if a third leader committed anything between the old leader and the new one. With its promise,
+/// each replica therefore reports the last leader that it followed. The new leader uses the log only if every write
+/// quorum contains a replica that followed no leader later than the log's author.
 struct LogTransfer: Sendable {
     /// How long a new leader keeps watches waiting for the log, in milliseconds.
     static let timeout: UInt64 = 3_000
@@ -58,7 +58,8 @@ struct LogTransfer: Sendable {
 
     mutating func retire(_ history: ChangeHistory, epoch: UInt64) { retired = (history, epoch) }
 
-    /// The message that accompanies a promise.
+    /// Returns the message that accompanies a promise: the last leader that this replica followed, and any log that it
+    /// saved as that leader.
     func report(under membership: Membership) -> Message { .predecessor(followed, history(under: membership)) }
 
     mutating func beginElection(_ ballot: Ballot, under membership: Membership) {
@@ -88,8 +89,8 @@ struct LogTransfer: Sendable {
         }
     }
 
-    /// Returns the previous leader's log when it is proven to end where the new leadership begins. Later calls return
-    /// `nil`.
+    /// Returns the previous leader's log once the election proves that the log ends where the new leadership begins.
+    /// Returns `nil` before that, and after the log has been taken.
     mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
         guard let current = election, !current.isHistoryTaken, let end = current.history?.ends.last,
             current.directlyFollows(end.ballot, electorate)
@@ -116,8 +117,8 @@ struct LogTransfer: Sendable {
         return retired.history
     }
 
-    /// Whether the quorums of `membership` intersect those of the membership with this epoch. That holds only for the
-    /// same or consecutive memberships, and never for a recovery.
+    /// Whether the quorums of `membership` intersect those of the membership numbered `epoch`. They do only if the two
+    /// memberships are the same or consecutive, and never if `membership` comes from a recovery.
     private static func intersects(_ membership: Membership, epoch: UInt64) -> Bool {
         membership.epoch &- epoch <= 1 && membership.previousQuorum != .recovery
     }

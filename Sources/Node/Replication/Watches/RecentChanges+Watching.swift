@@ -1,21 +1,23 @@
 import KVProtocols
 
-/// Support for watches: whether all changes since a version are known, and which they are.
+/// Support for watches: determines whether this node has every change since a version, and lists those changes.
 extension RecentChanges {
-    /// Clears the list when the records are wiped. No changes can be reported until `begin`, because some may be chosen
-    /// and purged without this node.
+    /// Clears the list when the partition's records are wiped. No changes can be reported until `begin` is called,
+    /// because until then records may be chosen and purged without this node.
     mutating func wipe() {
         self = RecentChanges(capacity: capacity)
     }
 
-    /// Must be called when a higher ballot is promised. After a wipe, this node stores every write from this point on,
-    /// and none of those tombstones is purged before this node has stored it.
+    /// Starts tracking changes under a new ballot. Must be called when a higher ballot is promised.
+    ///
+    /// After a wipe, the list is complete again from this ballot on: this node stores every later write, and no later
+    /// tombstone is purged before this node has stored it.
     mutating func begin(_ ballot: Ballot) {
         if let incomplete = unseen.endLeading(isComplete: false) { forget(before: incomplete) }
         if completeAfter == nil { completeAfter = Version(ballot: ballot, sequence: 0) }
     }
 
-    /// Must be called when this node, as the leader, knows every key.
+    /// Records that this node, as the leader, now knows the chosen record of every key. Must be called at that moment.
     mutating func complete() { _ = unseen.endLeading(isComplete: true) }
 
     /// Marks the history before this ballot as incomplete, because a change may have been chosen that the current
@@ -31,14 +33,15 @@ extension RecentChanges {
         if let complete = completeAfter { completeAfter = max(complete, version) }
     }
 
-    /// Records that other members had this version when this node was elected under `ballot`, while this node had an
-    /// older one.
+    /// Records a version that this node missed: other members had it when this node was elected under `ballot`, while
+    /// this node had an older version of the key.
     mutating func learn(_ version: Version, under ballot: Ballot) {
         guard let complete = completeAfter, version > complete, version.ballot < ballot else { return }
         if !unseen.learn(version, completeAfter: complete) { forget(before: ballot) }
     }
 
     /// Records that this node, leading under `ballot`, writes the key before it knows the other members' versions.
+    /// - Parameter held: this node's version of the key before the write.
     mutating func writeUnread(_ key: Key, over held: Version, under ballot: Ballot) {
         if !unseen.write(key, over: held, under: ballot) { forget(before: ballot) }
     }
@@ -74,13 +77,16 @@ extension RecentChanges {
         }
     }
 
-    /// Whether this node, which leads under `ballot` and knows every key, has stored or restamped every change after
-    /// `version`.
+    /// Whether this node has stored or restamped every change after `version`. The node must lead under `ballot`, and
+    /// know the chosen record of every key.
     ///
-    /// A change that was overwritten before it reached this node left a gap in its leader's sequence numbers, unless it
-    /// was that leader's last change. A later leader could have overwritten such a last change without a trace, so
-    /// there must be no change from a later leader. Changes that were never overwritten were present when this node
-    /// compared every key. The changes that this node overwrote at that time, without reading them, are in `unseen`.
+    /// There are three kinds of change that this node may have missed:
+    ///
+    /// - A change that was overwritten before it reached this node. It left a gap in its leader's sequence numbers,
+    ///   unless it was that leader's last change. A later leader could have overwritten such a last change without a
+    ///   trace, so the result is `false` if a later leader, other than this node, made any change.
+    /// - A change that was never overwritten. This node found it when it compared every key.
+    /// - A change that this node overwrote during that comparison, without reading it. Such changes are in `unseen`.
     func hasAllChanges(after version: Version, under ballot: Ballot) -> Bool {
         guard let complete = completeAfter, version >= complete else { return false }
         var stored: Set<Version> = []
@@ -97,8 +103,8 @@ extension RecentChanges {
         }
     }
 
-    /// Whether a change with this version is known. A leader that knows every key has seen the newest change of each
-    /// key.
+    /// Whether this node has seen a change with this version. A leader that knows the chosen record of every key has
+    /// seen the newest change of each key.
     private func hasSeenChange(of version: Version) -> Bool {
         version.sequence == 0 || version == completeAfter || unseen.versions.contains(version)
             || older.contains { $0.after == version || $0.before == version }

@@ -1,16 +1,16 @@
 import KVProtocols
 
-/// Extends a `ChangeLog` into the past for the prefixes that are being watched, so that a burst of writes to other keys
-/// does not make their watchers miss changes.
+/// Keeps the changes that a `ChangeLog` drops if their keys have a watched prefix, so that a burst of writes to other
+/// keys does not make watchers miss changes.
 struct WatchedPrefixes: Sendable {
     /// The maximum number of prefixes, which is limited because each dropped change is compared with every prefix.
-    /// Watchers of further prefixes have only the log.
+    /// Watchers of further prefixes are served from the log alone.
     static let maximumPrefixes = 256
     static let maximumEntries = 256
     /// The limit for the total size of keys and values.
     static let maximumBytes = 64 << 10
 
-    /// The watched prefixes. For each of them, `entries` has every dropped change after its `floor`.
+    /// The watched prefixes. `entries` has every dropped change of a prefix that is newer than that prefix's `floor`.
     private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
@@ -20,7 +20,7 @@ struct WatchedPrefixes: Sendable {
     private var newest = Version.zero
 
     /// Records a watch request for the keys with this prefix.
-    /// - Parameter floor: the log's floor.
+    /// - Parameter floor: the version at which the log starts.
     mutating func watch(_ prefix: [UInt8], floor: Version, now: UInt64) {
         // A watcher of all keys would only displace the changes that other watchers need.
         guard !prefix.isEmpty else { return }
@@ -61,7 +61,8 @@ struct WatchedPrefixes: Sendable {
         }
     }
 
-    /// The changes of a prefix after `version` and up to the log's `floor`; `nil` if a change may be missing.
+    /// Returns the changes of a prefix after `version` and up to `floor`, where the log starts; `nil` if a change may
+    /// be missing.
     func changes(of prefix: [UInt8], after version: Version, upTo floor: Version) -> [ChosenChange]? {
         guard prefixes.contains(where: { $0.value.floor <= version && prefix.starts(with: $0.key) }) else { return nil }
         return entries.filter { $0.record.version > version && $0.record.version <= floor && $0.key.hasPrefix(prefix) }

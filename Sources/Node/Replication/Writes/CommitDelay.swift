@@ -1,5 +1,6 @@
-/// Measures how long a leader's proposals take to commit, by timing consecutive groups of them. It is used only for
-/// status reporting. Times are in milliseconds, with the precision of a tick.
+/// Measures how long a leader's proposals take to commit. It times one group at a time: the proposals that were
+/// uncommitted when the previous group finished. The result is used only for status reporting. Times are in
+/// milliseconds, with the precision of a tick.
 struct CommitDelay: Sendable {
     /// The sequence number of the first proposal after the current group.
     private var end: UInt64 = 0
@@ -13,6 +14,6 @@ struct CommitDelay: Sendable {
         begunAt = firstUncommitted < next ? now : nil
     }
 
-    /// The duration of the current group or of the previous group, whichever is longer.
+    /// Returns how long the current group has been waiting or how long the previous group took, whichever is longer.
     func milliseconds(now: UInt64) -> UInt64 { max(previous, now - (begunAt ?? now)) }
 }

@@ -5,9 +5,10 @@ enum Decision {
     case write([UInt8]?, expiresAt: UInt64, number: Int64?)
     case response(Outcome)
 
+    /// Evaluates `operation`.
     /// - Parameters:
     ///   - current: the key's newest proposed record.
-    ///   - wall: the time for evaluating expiry, in milliseconds since 1970.
+    ///   - wall: the wall-clock time for evaluating expiry, in milliseconds since 1970.
     init(_ operation: Operation, current: Record?, wall: UInt64) {
         let live = current.flatMap { $0.isLive(at: wall) ? $0 : nil }
         switch operation {

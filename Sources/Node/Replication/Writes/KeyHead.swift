@@ -9,6 +9,6 @@ struct KeyHead: Sendable {
         words = (words.0.bigEndian, words.1.bigEndian, words.2.bigEndian, words.3.bigEndian)
     }
 
-    /// Whether this key sorts before the other one; `nil` if their heads are equal.
+    /// Whether this key sorts before `other`; `nil` if their first 32 bytes, after padding, are equal.
     func precedes(_ other: KeyHead) -> Bool? { words == other.words ? nil : words < other.words }
 }

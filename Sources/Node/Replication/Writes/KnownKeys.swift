@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// The keys whose committed record a leader knows to be in its own store (rule 3).
+/// The keys that a leader *knows*: it has established that their chosen record is in its own store (protocol rule 3).
 struct KnownKeys: Sendable {
-    /// Whether every key is known to be chosen in every active member set.
+    /// Whether the leader knows every key, and each record is chosen in every active member set.
     private(set) var isComplete = false
     /// The keys that are known so far. Empty once `isComplete` is set.
     private var learned: Set<Key> = []
-    /// The keys whose local record is corrupt. They are unknown even if the partition is complete.
+    /// The keys whose local record is corrupt. They are unknown even if `isComplete` is set.
     private var corrupt: Set<Key> = []
 
     var corruptCount: Int { corrupt.count }

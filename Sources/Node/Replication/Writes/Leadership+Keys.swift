@@ -1,31 +1,34 @@
 import KVProtocols
 
-/// A query for the members' records of one key (rule 3).
+/// A query for the members' records of one key (protocol rule 3).
 struct KeyQuery: Sendable {
-    /// The number of this query. A response to an earlier query for the key may predate this leader's own write. Such a
-    /// response must not count for this query, which was sent because that write can no longer be read.
+    /// The number of this query, which distinguishes its responses from those to an earlier query for the key.
+    ///
+    /// The leader may have written the key since the earlier query, and be querying again because its copy of that
+    /// write is unreadable. A response that predates the write must then be ignored.
     let round: UInt64
-    /// Whether the leader has queued its own response, which waits for its disk. That response cannot be lost, so it is
-    /// sent only once.
+    /// Whether the leader has queued its own response, which is delivered after the next disk sync. That response
+    /// cannot be lost, so it is sent only once.
     var hasOwnResponse = false
     var responded: Electorate.Set = 0
     var records: [Int: Record] = [:]
     var sentAt: UInt64
 }
 
-/// The progress of copying one chosen record to every member set (rule 8).
+/// The progress of copying one chosen record to every member set during a move (protocol rule 8).
 struct KeyCopy: Sendable {
     let record: Record
     var acks: Electorate.Set
     var sentAt: UInt64
 }
 
-/// Rule 3: learning a key's chosen record, and restamping records that are not known to be chosen. Also the copying of
-/// records in rule 8.
+/// Implements protocol rule 3: the leader *knows* a key once it has established that the key's chosen record is in its
+/// store. It queries the members, and restamps a record that may not be chosen. Also copies records to new members
+/// during a move (rule 8).
 extension Leadership {
     func isKnown(_ key: Key) -> Bool {
         if isComplete { return knownKeys.contains(key) }
-        // A key that this leader wrote is settled by its newest write, and every read waits for that write.
+        // For a key with a write in flight, that write determines the record, and every read waits until it is chosen.
         return proposals.isInFlight(key) || knownKeys.contains(key)
     }
 
@@ -67,7 +70,7 @@ extension Leadership {
         case .absent: own = nil
         case .corrupt, .unreadable: return
         }
-        // As for any member, the leader's own response counts only once the reported record is durable.
+        // Like any member's response, the leader's own is valid only once the reported record is durable.
         turn.sendWhenDurable(.known(round: query.round, key, own), to: replica.me, replica.header)
         queries[key]?.hasOwnResponse = true
     }
@@ -92,7 +95,8 @@ extension Leadership {
         conclude(key, query, of: &replica, in: &turn)
     }
 
-    /// Settles the key after enough members have reported their records.
+    /// Ends a query to which enough members have responded, and determines the key's chosen record from their
+    /// responses.
     private mutating func conclude(
         _ key: Key, _ query: KeyQuery, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -104,14 +108,14 @@ extension Leadership {
             return found(newest, of: key, replica: &replica, in: &turn)
         }
         guard let best = query.records.values.max(by: { $0.version < $1.version }) else {
-            // The key is absent on R members of every set, so no record was ever chosen. A record that an individual
-            // member may still have never counts as chosen.
+            // The key is absent on a read quorum of every member set, so no record was ever chosen. A record that an
+            // individual member may still have is never treated as chosen.
             markMayLack(key, of: replica.electorate.everyone & ~query.responded)
             if case .absent = turn.store.version(of: key) {
                 becameKnown(key, of: &replica, in: &turn)
             } else if closing == nil {
-                // A record that only this node has, or had before it became corrupt, must not be mistaken for a chosen
-                // one.
+                // This node alone has a record, or had a record that is now corrupt. Overwrite it, so that it is not
+                // mistaken for a chosen record.
                 propose(key, value: turn.store.valueOfAbsentKey, expiresAt: 0, of: &replica, in: &turn)
             }
             return
@@ -123,9 +127,9 @@ extension Leadership {
         settle(key, best, holders: holders, of: &replica, in: &turn)
     }
 
-    /// Settles a key by rule 3, given its newest reported record. If the record is already chosen, the key becomes
-    /// known. If the record was chosen by the previous members of a move, it is copied. Otherwise it is not known to be
-    /// chosen, and is restamped.
+    /// Resolves a key by rule 3, given its newest reported record and the members that have that record. If the record
+    /// is already chosen, the key becomes known. If the record was chosen by the previous members of a move, it is
+    /// copied. Otherwise it is not known to be chosen, and is restamped.
     mutating func settle(
         _ key: Key, _ best: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
@@ -197,7 +201,8 @@ extension Leadership {
         }.keys.sorted()
         for key in due.prefix(2_048) {
             if let query = queries[key], replica.electorate.intersectsEveryWriteQuorum(query.responded) {
-                // A member cannot respond, perhaps because its record is corrupt. The other responses are enough.
+                // A member cannot respond, perhaps because its record is corrupt. The other responses are enough,
+                // because they intersect every write quorum.
                 conclude(key, query, of: &replica, in: &turn)
             } else {
                 queries[key]?.sentAt = turn.now

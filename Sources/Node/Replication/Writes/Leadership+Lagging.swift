@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// How long this node's disk has been busy with the oldest proposal that it has not stored.
+/// How long the oldest proposal that is not yet durable on this node has been waiting for the local disk.
 struct LocalDiskWait: Sendable {
     var sequence: UInt64 = 0
     var since: UInt64 = 0
@@ -11,14 +11,14 @@ struct LocalDiskWait: Sendable {
 /// Tracks which members lack acknowledged writes. The result is for operators, and for components that rely on the
 /// other members. The state machine never bases a decision on it.
 extension Leadership {
-    /// The members that are in sync and have no overdue acknowledgement of a chosen proposal.
+    /// Returns the members that are in sync and have no overdue acknowledgement of a chosen proposal.
     func upToDateMembers(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         let overdueMembers = overdueMembers(everyone: everyone, timeout: timeout)
         return peers.indices.filter(isInSync).reduce(0) { $0 | Electorate.bit(at: $1) } & ~overdueMembers
     }
 
-    /// The members that have not acknowledged a chosen proposal and are not responding. This node counts as not
-    /// responding once its disk has been busy for `timeout` milliseconds.
+    /// Returns the members that have not acknowledged a chosen proposal and are not responding. This node is treated as
+    /// not responding once a proposal has waited `timeout` milliseconds for its disk.
     private func overdueMembers(everyone: Electorate.Set, timeout: UInt64) -> Electorate.Set {
         var silent: Electorate.Set = localDiskWait.waited >= timeout ? ownBit : 0
         for index in peers.indices where peers[index].resendWindow.isSilent { silent |= Electorate.bit(at: index) }

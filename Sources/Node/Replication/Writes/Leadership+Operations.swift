@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Rules 3 to 6 for a client's operation: when it may be evaluated, and when the leader may respond.
+/// Implements protocol rules 3 to 6: when a client's operation may be evaluated, and when the leader may respond. The
+/// leader *knows* a key once it has established that the key's chosen record is in its store.
 extension Leadership {
     mutating func submit(
         _ id: UInt64, _ operation: Operation, wall: UInt64, of replica: inout ReplicaState,
@@ -37,7 +38,8 @@ extension Leadership {
         return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
 
-    /// Advances a waiting operation as far as possible: evaluates it, or queues it for its key or for a confirmation.
+    /// Advances a waiting operation as far as possible. The operation is evaluated, or queued until its key is ready or
+    /// a read quorum has confirmed this leader.
     mutating func proceed(
         _ taken: consuming Waiting, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -68,7 +70,8 @@ extension Leadership {
         apply(decision, to: waiting, key, current: current, of: &replica, in: &turn)
     }
 
-    /// Whether a single-key write has to wait: for a transaction, or behind operations that need the key to be idle.
+    /// Whether a single-key write has to wait, either for a transaction or behind operations that are waiting for the
+    /// key's writes in flight to finish.
     private func mustYield(_ key: Key) -> Bool {
         isLocked(key) || reservation.contains(key) || waiters.hasParked(on: key) && proposals.isInFlight(key)
     }
@@ -96,8 +99,8 @@ extension Leadership {
         }
     }
 
-    /// Responds to an operation that only reveals values. The response waits for a confirmation, and until those values
-    /// are chosen.
+    /// Responds to an operation that reveals values but writes nothing. The response waits until a read quorum has
+    /// confirmed this leader, and those values are chosen.
     /// - Parameter unchosen: a key whose value is not chosen yet.
     mutating func respondWhenConfirmed(
         _ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>
@@ -137,7 +140,7 @@ extension Leadership {
     mutating func wake(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard let parked = waiters.takeParked(on: key) else { return }
         // Transactions and single-key writes block each other, so they take turns in groups. If they ran in order of
-        // arrival, each switch between the two kinds would cost a sync.
+        // arrival, each switch between the two kinds would cost a disk sync.
         let isIdle = !proposals.isInFlight(key) && !isLocked(key)
         var second: [Waiting] = []
         for waiting in parked {

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// Rule 2: proposing records, counting votes and responding to clients.
+/// Implements protocol rule 2: proposing records, counting votes and responding to clients.
 extension Leadership {
     /// Assigns a version to a record and sends it to all members, in parallel with this node's own disk write.
     mutating func propose(
@@ -39,7 +39,8 @@ extension Leadership {
         turn.sendWhenDurable(.accepted(sequence: record.version.sequence), to: replica.me, replica.header)
     }
 
-    /// Handles a member's vote that the proposal is durable. A write quorum of votes makes it chosen.
+    /// Handles a member's vote, which means that the proposal is durable on that member. With a write quorum of votes,
+    /// the proposal is chosen.
     mutating func accepted(
         _ sequence: UInt64, by index: Int, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
@@ -83,8 +84,8 @@ extension Leadership {
             queueForPurge(proposal.key, version, of: replica, now: turn.now)
         }
         if proposal.part != .none { written(version.sequence, of: &replica, in: &turn) }
-        // One leader's proposals are ordered, so once a key's newest proposal is chosen, the earlier ones are settled
-        // too. Each client still gets its response only when its own proposal has a quorum.
+        // One leader's proposals are ordered, so once a key's newest proposal is chosen, the earlier proposals no
+        // longer affect the key's record. Each client still gets its response only when its own proposal has a quorum.
         if proposals.settle(proposal.key, chosen: sequence) {
             becameKnown(proposal.key, of: &replica, in: &turn)
         }
@@ -94,7 +95,7 @@ extension Leadership {
     // MARK: - Trimming and resending
 
     /// Removes the oldest proposals once every member has them. Keeps at most `maximumTail` proposals that only a
-    /// quorum has. When such a proposal is dropped, records which members may need a walk.
+    /// quorum has. When such a proposal is dropped, records which members may lack its key and need repair.
     mutating func trimProposals(of replica: borrowing ReplicaState, now: UInt64) {
         let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
         let recently: UInt64 = now - min(now, replica.settings.retransmit)
@@ -143,7 +144,8 @@ extension Leadership {
                 replica.sendToOthers(.accept(proposal.key, record), among: missing, in: &turn)
                 round.spend(record.value?.count ?? 0, on: missing)
             } else {
-                // Either a newer record, with its own proposal, has replaced this one, or this one is unreadable.
+                // Either a newer record, with its own proposal, has replaced this proposal's record, or the record is
+                // unreadable.
                 if turn.store.version(of: proposal.key).value.map({ $0 <= version }) ?? true {
                     markMayLack(proposal.key, of: replica.electorate.everyone & ~proposal.acks)
                 }
@@ -156,8 +158,8 @@ extension Leadership {
     /// Counts the votes for a key's newer proposal as votes for its older proposal.
     ///
     /// A superseded proposal is never resent, because it would replace the newer record on a member where the newer
-    /// record is corrupt. A member that stored the newer record would not store the older one, so its vote counts for
-    /// both.
+    /// record is corrupt. A member that stored the newer record would not store the older record, so its vote applies
+    /// to both.
     private mutating func inherit(
         _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {

@@ -12,9 +12,9 @@ struct Proposals: Sendable {
         /// from the store.
         var record: Record?
         var acks: Electorate.Set
-        /// The client's operation that waits for this proposal.
+        /// The ID of the client's operation that waits for this proposal.
         var operation: UInt64?
-        /// The result of an increment.
+        /// The counter's new value, if the operation is an increment.
         let number: Int64?
         /// The length of the record's value.
         let bytes: Int
@@ -23,7 +23,7 @@ struct Proposals: Sendable {
         /// to one transaction.
         var groupSize: UInt16 = 1
         var isChosen = false
-        /// Whether this is a renewal, which is left out of the change log.
+        /// Whether the write only renews the key's expiry time, and is therefore left out of the change log.
         var isSilent: Bool = false
         var sentAt: UInt64
     }
@@ -31,7 +31,7 @@ struct Proposals: Sendable {
     /// A proposal's role in a transaction.
     enum Part: Sendable {
         case none
-        /// A write that has not been proposed to the members, because its transaction is not chosen yet.
+        /// A transaction's write that has not been sent to the members, because the transaction is not chosen yet.
         case held
         case released
     }
@@ -41,7 +41,7 @@ struct Proposals: Sendable {
     private var firstSequence: UInt64 = 1
     /// The number of trimmed entries at the front of `entries`. They are removed in batches.
     private var head = 0
-    /// For each key, the newest proposal that was sent, until that proposal is chosen.
+    /// For each key, the sequence number of the newest proposal that was sent, until that proposal is chosen.
     private var newest: [Key: UInt64] = [:]
     private(set) var unchosen = 0
     /// The sequence number of the first unchosen proposal, or `next` if all are chosen.
@@ -50,7 +50,7 @@ struct Proposals: Sendable {
     /// The sequence number of the next proposal.
     var next: UInt64 { firstSequence + UInt64(entries.count) }
 
-    /// The proposals that have not been trimmed.
+    /// The sequence numbers of the proposals that have not been trimmed.
     var retained: Range<UInt64> { firstSequence + UInt64(head)..<next }
 
     subscript(sequence: UInt64) -> Proposal { entries[position(sequence)] }
@@ -63,7 +63,7 @@ struct Proposals: Sendable {
 
     func acks(of sequence: UInt64) -> Electorate.Set { entries[position(sequence)].acks }
 
-    /// The key's newest sent proposal, or `nil` if that proposal is chosen.
+    /// Returns the sequence number of the key's newest sent proposal, or `nil` if that proposal is chosen.
     func newestInFlight(_ key: Key) -> UInt64? { newest[key] }
 
     func isInFlight(_ key: Key) -> Bool { newest[key] != nil }
@@ -72,7 +72,7 @@ struct Proposals: Sendable {
     /// transaction.
     func isUncommitted(_ key: Key) -> Bool { newest[key].map { entries[position($0)].part != .released } ?? false }
 
-    /// The last retained proposal of each key, excluding held writes. O(retained).
+    /// The sequence number of each key's last retained proposal, excluding held writes. O(retained).
     var lastOfEachKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
         for position in head..<entries.count where entries[position].part != .held {
@@ -124,7 +124,7 @@ struct Proposals: Sendable {
         while firstUnchosen < next, isChosen(firstUnchosen) { firstUnchosen += 1 }
     }
 
-    /// Returns whether this chosen proposal is the key's newest, in which case the key is no longer in flight.
+    /// Marks the key as no longer in flight if this chosen proposal is its newest, and returns whether it did so.
     mutating func settle(_ key: Key, chosen sequence: UInt64) -> Bool {
         guard newest[key] == sequence else { return false }
         newest[key] = nil
@@ -134,7 +134,8 @@ struct Proposals: Sendable {
     /// Frees the record of a chosen proposal.
     mutating func dropRecord(_ sequence: UInt64) { entries[position(sequence)].record = nil }
 
-    /// Detaches these operations from their unchosen proposals, and returns the operations that it found.
+    /// Detaches these operations from their unchosen proposals. Returns each detached operation with its proposal's
+    /// acknowledgements.
     mutating func abandon(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
         var abandoned: [(id: UInt64, acks: Electorate.Set)] = []
         for position in position(firstUnchosen)..<entries.count {
@@ -148,8 +149,8 @@ struct Proposals: Sendable {
     /// Trims chosen proposals before `limit` from the front.
     ///
     /// A proposal that some members have not acknowledged is trimmed only while more than `maximumTail` proposals are
-    /// retained. If the proposal was sent after `recently`, the threshold is 16 times as high, because under load the
-    /// slower follower can be that far behind without needing a repair.
+    /// retained. If the proposal was sent after the time `recently`, the threshold is 16 times as high, because under
+    /// load the slower follower can be that far behind without needing a repair.
     /// - Returns: the key of the next trimmed proposal that some members lack, and those members, which need repair.
     ///   Call again until the result is `nil`.
     mutating func trim(

@@ -1,5 +1,5 @@
-/// Limits how much is resent to a member with unacknowledged requests. A member that responds gets a large window, and
-/// a silent member gets fewer resends, less often.
+/// Limits how much is resent to a member with unacknowledged requests. A member that responds gets a large window (the
+/// number of messages per round), and a silent member gets fewer resends, less often.
 ///
 /// An open connection loses nothing, so a member that is connected but silent is either busy, or cannot store records
 /// because its disk is full. Resending everything to it four times a second would take network and CPU time that the
@@ -10,7 +10,7 @@ struct ResendWindow: Hashable, Sendable {
     private static let minimumWindow = 4
     /// The limit for the total size of the values in one round; a single larger value is still sent.
     private static let maximumBytes = 4 << 20
-    /// The longest interval, as a multiple of the shortest.
+    /// The maximum interval between rounds, as a multiple of the minimum interval.
     private static let maximumIntervalFactor: UInt64 = 8
 
     private var window = ResendWindow.maximumWindow
@@ -44,7 +44,7 @@ struct ResendWindow: Hashable, Sendable {
     /// Whether two rounds of resends have had no response.
     var isSilent: Bool { !hasResponded && window == ResendWindow.minimumWindow }
 
-    /// How much may be resent now.
+    /// Returns how much may be resent now.
     func allowance(now: UInt64) -> Allowance {
         guard hasResponded || now >= nextAt else { return Allowance(messages: 0, bytes: 0) }
         return Allowance(messages: hasResponded ? grown : window, bytes: ResendWindow.maximumBytes)
@@ -69,7 +69,7 @@ struct ResendWindow: Hashable, Sendable {
 /// One round of resending, to several members together.
 struct ResendRound {
     private var allowances: [ResendWindow.Allowance]
-    /// The members to which more may be resent.
+    /// The members whose budget for this round is not used up.
     private(set) var open: Electorate.Set = 0
 
     init(_ peers: [PeerProgress], among set: Electorate.Set, now: UInt64) {

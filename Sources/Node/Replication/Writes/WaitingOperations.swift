@@ -1,24 +1,26 @@
 import KVProtocols
 
-/// An operation that waits for its key to be known, for writes of its key to be chosen, or for a confirmation.
+/// A client's operation that waits until the leader has learned its key's chosen record, writes of its key are chosen,
+/// or a read quorum has confirmed the leadership.
 struct Waiting: Sendable {
     let id: UInt64
     let operation: Operation
     let wall: UInt64
-    /// The round that must confirm the leadership for this operation; a later round also counts. The round is sent
-    /// after the operation arrived.
+    /// The confirmation round that this operation waits for; a later round is also sufficient. The round is sent after
+    /// the operation arrived.
     var round: UInt64?
-    /// For a barrier, a sequence number: the barrier waits for all proposals up to and including this one.
+    /// For a barrier, the sequence number of the last proposal that must be chosen before the barrier completes.
     var upTo: UInt64 = 0
-    /// The first round in which versions of the operation's keys were claimed; 0 if none were claimed yet.
+    /// The first confirmation round in which the leader sent its versions of the operation's keys to other replicas for
+    /// verification (`VersionClaim`); 0 if it has sent none yet.
     var claimedIn: UInt64 = 0
     var claimedKeys: Int = 0
 }
 
 /// The client operations that a leader has neither responded to nor proposed.
 ///
-/// Between steps, each of them is in exactly one queue. A caller that takes an operation must respond to it, propose it
-/// or queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
+/// Between steps of the state machine, each operation is in exactly one queue. A caller that takes an operation must
+/// respond to it, propose it or queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
 struct WaitingOperations: Sendable {
     private var parked: [Key: [Waiting]] = [:]
     private var parkedCount = 0
@@ -38,7 +40,7 @@ struct WaitingOperations: Sendable {
         return ids.sorted()
     }
 
-    /// The oldest round in which a waiting operation claimed versions. O(count).
+    /// The oldest confirmation round that carried a `VersionClaim` for a waiting operation. O(count).
     var oldestClaim: UInt64? {
         var oldest: UInt64?
         forEachUndecided { if $0.claimedIn != 0 { oldest = min(oldest ?? .max, $0.claimedIn) } }
@@ -83,7 +85,7 @@ struct WaitingOperations: Sendable {
 
     mutating func awaitConfirmation(_ waiting: Waiting) { confirming.append(waiting) }
 
-    /// Takes the first operation if it waits for `round` or an earlier one. Call again until the result is `nil`.
+    /// Takes the first operation if it waits for `round` or an earlier round. Call again until the result is `nil`.
     mutating func takeConfirmed(upTo round: UInt64) -> Waiting? {
         if confirmingHead == confirming.count {
             confirming.removeAll(keepingCapacity: true)
