@@ -8,8 +8,9 @@ extension Node: BackupSource {
     /// The time limit for collecting one page. It is well below the time after which the controller retries a read on
     /// another node.
     private static let backupPageMilliseconds: UInt64 = 100
-    /// The timeout of a step. Its records may take a long time on a slow link, and a retry would queue them again. If
-    /// the leader fails, its closed link ends the wait sooner.
+    /// The timeout, in milliseconds, of one step, which is one request to the leader for the next records. The timeout
+    /// is long because the records may take a long time on a slow link, and a retry would queue them again. If the
+    /// leader fails, its closed link ends the wait sooner.
     private static let backupStepMilliseconds: UInt64 = 30_000
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
@@ -18,8 +19,8 @@ extension Node: BackupSource {
         await Self.backupPage(request) { await sendToLeader(of: partition, .backup(partition, $0), deadline: $1) }
     }
 
-    /// Collects many short steps into one page, so that neither the leader's other work nor a distant client has to
-    /// wait long.
+    /// Collects the replies to many short requests (steps) into one page. Short steps do not hold up the leader's other
+    /// work, and large pages save round trips to a distant client.
     static func backupPage(
         _ request: BackupRequest, sendRequest: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
     ) async -> BackupReply {

@@ -17,8 +17,8 @@ extension Node {
         await stopNotice.isNotified(within: .milliseconds(Node.notifyMilliseconds))
     }
 
-    /// Finishes the peers' operations and ensures that no message is in flight in either direction, because a write
-    /// whose reply is lost with its link has an unknown outcome.
+    /// Finishes the operations that peers have forwarded, and ensures that no message is in flight in either direction.
+    /// If a link closed with a write's reply in flight, that write's outcome would be unknown.
     func drainPeers() async {
         await core.finish()
         // Links keep messages in order. The replies to the first request follow everything that the peers sent before

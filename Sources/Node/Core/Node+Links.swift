@@ -3,7 +3,7 @@ import KVPeers
 
 /// The consequences of missing links: the health reasons that operators see, and whether this node can serve at all.
 extension Node {
-    /// One reason for each link that has been missing for longer than a node takes to start.
+    /// Returns one health reason for each link that has been missing for longer than a node takes to start.
     func linkReasons(_ report: CoreReport) -> [HealthReason] {
         let lasting = network.failures.filter(\.isLasting)
         guard !lasting.isEmpty else { return [] }
@@ -29,8 +29,9 @@ extension Node {
     /// partition.
     ///
     /// Container platforms publish a node's name, or let connections through to the node, only once the node is ready.
-    /// Unresolvable names are therefore ignored, both those of peers and, as far as the controller knows, this node's
-    /// own. Otherwise nodes would wait forever for each other to become ready.
+    /// A link therefore does not count as failed if the peer's name cannot be resolved. A missing inbound link counts
+    /// only if the controller reports that the peer has resolved this node's name and still cannot reach it. Otherwise
+    /// nodes would wait forever for each other to become ready.
     func isCutOff(_ report: CoreReport) -> Bool {
         guard report.connected.isEmpty, report.leading.isEmpty else { return false }
         let failures = network.failures

@@ -26,7 +26,8 @@ extension Node {
             todo = groups.leaderless
             merged.uncommitted = []
             var refused: [(NodeID, PartitionID)] = []
-            // A leader may miss the deadline of a late attempt just because little time was left.
+            // Near the deadline, a missing reply does not invalidate the leader, which may simply have had too little
+            // time.
             let isNearDeadline: Bool = Clocks.monotonicMilliseconds() + Self.peerRequestMilliseconds / 2 > deadline
             for (node, partitions, reply) in await sendRequest(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unavailable)? = reply else {
@@ -45,9 +46,9 @@ extension Node {
             if now >= deadline || Task.isCancelled { break }
             await invalidateStaleLeaders(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
             if isFull, request.acceptsUncommitted { break }
-            // During an election, or if a barrier was overtaken, the leader can respond a moment later. A partition
-            // that stays missing is retried less often, because it has a corrupt record, which further page requests do
-            // not repair.
+            // Retry soon, because an election or a failed read barrier makes a partition unavailable only briefly. If
+            // the same partitions are missing again, they are retried less often, because they have a corrupt record,
+            // which further page requests do not repair.
             let delay = todo == before ? Self.slowRetryMilliseconds : Self.retryMilliseconds
             before = todo
             do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
@@ -69,10 +70,10 @@ extension Node {
         }
     }
 
-    /// Forgets the presumed leaders that turn out to be followers. A partition is missing from a page if the queried
+    /// Invalidates the cached leaders that turn out to be followers. A partition is missing from a page if the queried
     /// node is not its leader, one of its records is corrupt, or its writes are stalled. The page does not give the
-    /// reason, so this method queries the node. A node that is the leader remains the presumed leader, because no other
-    /// node could list the partition's keys.
+    /// reason, so this method queries the node. If the node is the leader, it stays cached, because no other node could
+    /// list the partition's keys.
     private func invalidateStaleLeaders(_ refused: [(NodeID, PartitionID)], deadline: UInt64) async {
         await withTaskGroup(of: Void.self) { tasks in
             for (node, partition) in refused {
@@ -133,7 +134,7 @@ extension Node {
 private struct LeaderPageMerge {
     let limit: Int
     let partitions: Int
-    /// The entries that `add` has left out.
+    /// The entries of unavailable partitions, which may be uncommitted. `add` keeps them out of the merged page.
     var uncommitted: [KeyRecord] = []
     private var entries: [KeyRecord] = []
     /// The key up to which all pages are complete; `nil` if no page ended early.

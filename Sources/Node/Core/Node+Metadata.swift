@@ -2,8 +2,8 @@ public import KVProtocols
 import KVStorage
 
 extension Node {
-    /// The names of all metadata that a node keeps in its backend, except those of the storage layer.
-    /// - Throws: the errors of `metadata`.
+    /// The names of all metadata records that a node keeps in its backend, except the storage layer's records.
+    /// - Throws: the errors of `StorageBackend.metadata`.
     public static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
         try metadataNames(in: backend, partitions: Slot.count)
     }

@@ -37,7 +37,7 @@ extension Node {
         return status
     }
 
-    /// The node's health problems, with causes before their effects.
+    /// Returns the node's health problems, with causes before their effects.
     private func reasons(_ report: CoreReport) -> [HealthReason] {
         var reasons = report.storageReasons
         func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }

@@ -8,8 +8,9 @@ extension Node {
     /// This node's replica of the system partition, for the embedded controller.
     package var system: any SystemPartition { systemAccess }
 
-    /// A closure that requests a transfer of the system partition's leadership. It does not retain the node, which owns
-    /// the controller through its link.
+    /// A closure that requests a transfer of the system partition's leadership, which moves the embedded controller.
+    /// The closure does not retain the node, to avoid a cycle: the node owns the controller through its
+    /// `ControllerLink`.
     package var controllerTransfer: @Sendable (NodeID) -> Void {
         let access = systemAccess
         return { access.transferLeadership(to: $0) }

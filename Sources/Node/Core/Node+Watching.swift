@@ -7,7 +7,7 @@ extension Node {
     private static let retryMilliseconds = 50
     /// Queued changes are combined into reports of about this size.
     private static let reportBytes: Int = 256 << 10
-    /// How long to search for the checkpoint of a short event ID while some nodes do not respond.
+    /// How long to search for the checkpoint that an event ID refers to, while some nodes do not respond.
     private static let lookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws {
@@ -33,7 +33,8 @@ extension Node {
     }
 
     private static func report(_ delivery: Watcher.Delivery, to tell: (WatchReport) async throws -> Void) async throws {
-        // The batches count against the node's limit until the client has taken them.
+        // Keep the batches alive, so that they count against the node's memory limit until the client has received
+        // them.
         defer { withExtendedLifetime(delivery) {} }
         var finalReport: WatchReport = delivery.finalReport
         var bytes: Int = 0
@@ -55,8 +56,8 @@ extension Node {
         core.put(.perform { $0?.requests.share(bytes, as: id) })
     }
 
-    /// Expands a short cursor by fetching the checkpoint that it refers to, if any. Returns `nil` if no node has the
-    /// checkpoint, which resets the watch.
+    /// Returns the full cursor for a cursor that may refer to a checkpoint (a saved cursor), by fetching the checkpoint
+    /// from this node or a peer. Returns `nil` if no node has the checkpoint, which resets the watch.
     private func complete(_ cursor: WatchCursor) async -> WatchCursor? {
         guard let id = cursor.checkpoint else { return cursor }
         guard level >= ClusterLevel.watchContinuity, let report = await core.report(), let me = report.identity?.node

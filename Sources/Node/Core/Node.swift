@@ -9,9 +9,9 @@ import Synchronization
 /// A node, composed of a backend, a replication policy and links to its peers. It serves the cluster's keys through
 /// `NodeService`.
 ///
-/// Lifecycle: `init` opens the storage. It blocks, for minutes if a large file backend has crashed. `run` serves until
-/// its task is cancelled, then stops cleanly: all operations have completed, the overlay is flushed to the backend, and
-/// the journal is empty.
+/// Lifecycle: `init` opens the storage and blocks while it does so, which can take minutes if a large file backend has
+/// crashed. `run` serves until its task is cancelled, then stops cleanly: all operations have completed, the write
+/// buffer is flushed to the backend, and the journal is empty.
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
@@ -30,7 +30,7 @@ public final class Node: Sendable {
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemAccess
-    /// The cluster level in the newest map.
+    /// The cluster version (see `ClusterLevel`) in the newest cluster map.
     let knownLevel = Atomic(ClusterLevel.oldest)
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.

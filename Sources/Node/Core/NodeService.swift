@@ -6,7 +6,7 @@ public import KVReplication
 public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
-    /// The cluster's level, as far as this node knows: see `ClusterLevel`.
+    /// The cluster version, as far as this node knows: see `ClusterLevel`.
     var level: Int { get }
     /// The maximum length in bytes of a value that a client may write.
     var maximumValueLength: Int { get }
@@ -28,8 +28,8 @@ public protocol NodeService: BackupSource {
     /// replicas.
     func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (result: OperationResult, path: WritePath?)
 
-    /// This node's own record of a key, read without contacting other nodes. It may be stale, or may never have been
-    /// committed.
+    /// Returns this node's record of a key, without contacting other nodes. The record may be stale, or may never have
+    /// been committed.
     /// - Throws: `StorageError`; `.invalid` if this node is not a replica of the key's partition.
     func local(_ key: Key) async throws(StorageError) -> Record?
 
@@ -37,17 +37,18 @@ public protocol NodeService: BackupSource {
     /// live values are included.
     func list(_ request: ListRequest) async -> ListReply
 
-    /// Reports every change that is committed from now on, or after `request.after`, until the surrounding task is
-    /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least once a second,
-    /// even if there are no changes, and each call waits for the previous one to return. `WatchReport.isReset` is set
-    /// if some changes cannot be reported.
+    /// Passes every change that is committed from now on, or after `request.after`, to the callback `tell`, until the
+    /// surrounding task is cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at
+    /// least once a second, even if there are no changes, and each call waits for the previous one to return.
+    /// `WatchReport.isReset` is set if some changes cannot be reported.
     ///
-    /// Returns if missing peer links have prevented this node from following a partition for a few seconds. The
-    /// listener should then resume on another node.
+    /// The method returns if missing peer links have prevented this node from receiving a partition's changes for a few
+    /// seconds. The client should then resume the watch on another node.
     /// - Throws: the errors of `tell`; `StorageError` if this node has not joined a cluster yet.
     func watch(_ request: WatchRequest, tell: (WatchReport) async throws -> Void) async throws
 
-    /// Stores a cursor for `WatchIDs` on this node and some peers, without waiting.
+    /// Saves a watch cursor under `id` on this node and some peers, without waiting. A short event ID (see `WatchIDs`)
+    /// can then refer to the saved cursor.
     func save(checkpoint: WatchCursor, as id: UInt64)
 
     /// The key's record on each replica of its partition.
@@ -69,7 +70,7 @@ extension NodeService {
         }
     }
 
-    /// Does nothing. Without checkpoints, a watch that resumes from a short event ID starts with a reset.
+    /// Does nothing. A watch that resumes from an event ID that refers to a checkpoint then starts with a reset.
     public func save(checkpoint: WatchCursor, as id: UInt64) {}
 
     public func trace(
@@ -108,7 +109,8 @@ public struct ListRequest: Hashable, Sendable {
     public var values: Bool
     /// Whether to list only this node's own records, without contacting other nodes.
     public var localOnly: Bool
-    /// Whether, on full disks, the page may include uncommitted keys of its incomplete partitions.
+    /// Whether the page may include uncommitted keys of the partitions that could not be listed, if a disk in the
+    /// cluster is full.
     package var acceptsUncommitted = false
 
     public init(prefix: [UInt8], after: Key?, limit: Int, values: Bool, localOnly: Bool) {
@@ -128,7 +130,8 @@ public struct WatchRequest: Hashable, Sendable {
     public var after: WatchCursor?
     /// The only key to report, if the watch is for a single key. Its bytes equal `prefix`.
     public private(set) var key: Key?
-    /// A fast path that can receive small reports in place of the listener: see `WatchShortcut`.
+    /// A fast path that sends small reports directly from the connection's event loop, instead of passing them to the
+    /// callback of `NodeService.watch`.
     package var shortcut: WatchShortcut?
 
     public init(key: Key, values: Bool, after: WatchCursor?) {
@@ -153,7 +156,7 @@ public struct WatchRequest: Hashable, Sendable {
     }
 }
 
-/// One report to a listener.
+/// One batch of changes that a watch delivers to its listener, with the position to resume from.
 public struct WatchReport: Sendable {
     /// Committed records, in order for each key. A tombstone with an expiry time marks a value that expired.
     public var changes: [ChosenChange] = []
@@ -198,9 +201,9 @@ public struct ListReply: Hashable, Sendable {
     }
 
     public var entries: [Entry]
-    /// Where the next page continues: this page is complete up to this key, and more keys may follow. The key may be
-    /// greater than the last entry, and there may be no entries at all, because a page also ends after 4 MiB of values,
-    /// or after many deleted or corrupt records. `nil` on the last page.
+    /// The key after which the next page starts; `nil` on the last page. This page is complete up to this key, and more
+    /// keys may follow. The key may be greater than the last entry, and there may be no entries at all, because a page
+    /// also ends after 4 MiB of values, or after many deleted or corrupt records.
     public var reach: Key?
     /// The partitions that could not be read. Their keys are missing from this page.
     public var incomplete: [PartitionID]
@@ -288,7 +291,8 @@ public struct NodeStatus: Hashable, Sendable {
     public var backendMetrics: [Counter]
     /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and have no prefix.
     public var gauges: [Counter]
-    /// The problems in `reasons` that have a stable code.
+    /// The problems in `reasons` that are also available in structured form: stalls, quarantined replicas and
+    /// isolation.
     package var conditions: [NodeCondition] = []
     /// The duration of the longest disk stall in progress.
     package var stallMilliseconds: UInt64 = 0
@@ -298,7 +302,7 @@ public struct NodeStatus: Hashable, Sendable {
     package var bytesReusable: UInt64 = 0
     package var histograms: [Histogram] = []
 
-    /// Durations since the start of the process. The name has no prefix and no unit.
+    /// A histogram of durations since the start of the process. Its name has no prefix and no unit.
     package struct Histogram: Hashable, Sendable {
         package var name: String
         package var help: String

@@ -18,7 +18,7 @@ public struct NodeSettings: Sendable {
     public var zone: String
     /// Whether the other nodes of the zone run on the same machine.
     package var isolatesZones: Bool = false
-    /// The node's share of replicas relative to other nodes; `nil` is the standard weight.
+    /// The node's share of replicas relative to other nodes; `nil` selects the default weight.
     public var weight: Int?
     /// The backend's type, for display.
     public var backend: String
@@ -36,7 +36,7 @@ public struct NodeSettings: Sendable {
     public var verifiesReads = true
     /// The memory for the queues of all backup scans, in bytes.
     package var backupBytes = 512 << 20
-    /// Creates the application of a partition that this node leads.
+    /// Creates the application, such as a Redis database, that runs on a partition while this node is its leader.
     package var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)?
 
     public init(

@@ -47,8 +47,8 @@ extension CoreReport {
         return reasons
     }
 
-    /// The node's health. If the disk is full, its reason also points to the data that was moved aside.
-    /// - Parameter oldData: the directories with data that the node has moved aside.
+    /// Returns the node's health. If the disk is full, the reason also names the directories in `oldData`.
+    /// - Parameter oldData: the directories to which the node has moved its previous data.
     func health(oldData: [String]?) -> Heartbeat.Health {
         var health = health
         guard failure == nil, degradation?.code == .full, let oldData, !oldData.isEmpty else { return health }
@@ -66,9 +66,9 @@ extension CoreReport {
 }
 
 extension Heartbeat.Health {
-    /// Derives the health from the storage's errors. A full or read-only disk counts as a limit, not a failure: no data
-    /// is lost, other nodes take over leadership, and re-replicating could fill disks that are also nearly full. The
-    /// same applies while another process locks the backend.
+    /// Derives the health from the storage's errors. A node with a full or read-only disk is still reported as `ok`: no
+    /// data is lost, other nodes take over leadership, and re-replicating could fill disks that are also nearly full.
+    /// The same applies while another process locks the backend.
     init(failure: StorageError?, degradation: StorageError?) {
         let isLimit = [nil, .full, .readOnly, .inUse].contains(degradation?.code)
         self.init(

@@ -13,7 +13,7 @@ struct JournalStallDetector {
     private static let maximumGapMilliseconds: UInt64 = 500
 
     private var durable: UInt64 = 0
-    /// When the journal last made progress, or had nothing to sync.
+    /// The last time at which the journal made progress or had nothing to sync.
     private var since: UInt64 = 0
     private var checkedAt: UInt64 = 0
     private var isStalled = false
@@ -21,8 +21,8 @@ struct JournalStallDetector {
     /// How long the current stall has lasted; 0 when there is none.
     var stalledMilliseconds: UInt64 { isStalled ? checkedAt - since : 0 }
 
-    /// Returns whether a stall has just begun or ended. Call it several times a second, with the journal's positions
-    /// and the monotonic time in milliseconds.
+    /// Reports a stall that has just begun or ended, and returns `nil` otherwise. Call it several times a second, with
+    /// the journal's positions and the monotonic time in milliseconds.
     mutating func check(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
         defer { checkedAt = now }
         guard durable == self.durable, durable != appended else {

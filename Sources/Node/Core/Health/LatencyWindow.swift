@@ -1,7 +1,8 @@
 import KVProtocols
 import KVStorage
 
-/// Turns a storage's running totals into a summary of the last minute, which changes every five seconds.
+/// Turns the storage's cumulative latency totals into a summary of the last minute. The window advances in steps of
+/// five seconds.
 struct LatencyWindow {
     private static let stepMilliseconds: UInt64 = 5_000
     private static let steps: UInt64 = 12

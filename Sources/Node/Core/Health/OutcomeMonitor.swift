@@ -2,11 +2,11 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Decides which failed requests are evidence of a fault, and what they were waiting for. It never sees successful
-/// requests, so it adds no work to them. Times are in milliseconds.
+/// Decides which failed requests are evidence of a fault, and attributes each such failure to a cause and to nodes. The
+/// monitor never sees successful requests, so it adds no work to them. Times are in milliseconds.
 ///
 /// A leader evaluates the operations that it has run, because only the leader can distinguish contention from slow
-/// replication. If the leader could not evaluate an operation, the node that forwarded the operation does.
+/// replication. If the leader could not evaluate an operation, the node that forwarded the operation evaluates it.
 final class OutcomeMonitor {
     private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
 
@@ -38,8 +38,8 @@ final class OutcomeMonitor {
 
     func report() -> [FailedRequests] { log.report(now: context.now) }
 
-    /// Counts the pending writes of each key, to detect contention. Call it before failing overdue operations, with all
-    /// pending operations of their partitions. Call it again afterwards with an empty sequence.
+    /// Counts the pending writes of each key, to detect contention. Call this method before failing overdue operations,
+    /// and pass all pending operations of the affected partitions. Call it again afterwards with an empty sequence.
     func note(competing operations: some Sequence<PendingOperation>) {
         writers = [:]
         for pending in operations where pending.operation.isWrite {
@@ -50,7 +50,8 @@ final class OutcomeMonitor {
     /// Records an operation that was rejected, or whose outcome is unknown.
     /// - Parameter responder: the node that the outcome came from; `nil` if this node stopped waiting.
     func note(failed pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
-        // This origin covers expiries and the barriers of listings and backups, all of which are retried.
+        // Operations with this origin are deletes of expired keys, or barriers for listings and backups. All of them
+        // are retried.
         if case .listing = pending.origin { return }
         if context.now >= pending.deadline, hasShortTimeout(pending) { return }
         guard let blame = blame(for: pending, outcome, from: responder) else { return }
@@ -71,8 +72,9 @@ final class OutcomeMonitor {
         record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
     }
 
-    /// Records a failure if the partition's commits are slow. Call it regularly for a partition with an application,
-    /// because the application's operations outlast its clients' commands and seldom fail.
+    /// Records a failure if the partition's commits are slow. Call this method regularly for a partition that runs a
+    /// `PartitionApplication`, such as Redis. The application's operations seldom fail, because they keep running after
+    /// its clients' commands have timed out.
     func checkCommits(in partition: PartitionID) {
         guard commitDelay(in: partition) >= Self.minimumCommandTimeout / 2 else { return }
         record(
@@ -100,7 +102,7 @@ final class OutcomeMonitor {
         case .refused(.tooLarge):
             return nil
         case .refused(.notLeader), .refused(.electing), .refused(.noQuorum):
-            // The sender of such an operation retries it.
+            // If another node sent the operation here because it took this node for the leader, that node retries it.
             return pending.origin.isForLeader ? nil : missingLeader(of: partition)
         case .refused(.overloaded):
             guard !isRemote else { return nil }
@@ -118,8 +120,8 @@ final class OutcomeMonitor {
             return (.storage, [cluster.me])
         case .forwarded(let node):
             guard isRemote, !peers.silent.contains(node) else { return (.link, [node]) }
-            // After a search for the leader, the remaining timeout may have been too short for the leader to count the
-            // failure.
+            // The leader normally counts the failure. But if this node first had to search for the leader, the
+            // remaining timeout may have been too short for the leader to count it.
             return pending.waitingSince != nil || pending.lastRefusal != .timeout ? missingLeader(of: partition) : nil
         case .atMachine:
             return isContended(pending) ? nil : awaited(in: partition)
@@ -142,7 +144,8 @@ final class OutcomeMonitor {
         return nodes.isEmpty ? missingLeader(of: partition) : (.replica, nodes)
     }
 
-    /// Blames the replicas without a link, or all replicas if every one has a link.
+    /// Attributes a failure to a missing leader. Blames the replicas to which this node has no link, or all replicas if
+    /// it has a link to each of them.
     private func missingLeader(of partition: PartitionID) -> Blame {
         let members: [NodeID] = cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let unlinked: [NodeID] = members.filter { $0 != cluster.me && !peers.connected.contains($0) }

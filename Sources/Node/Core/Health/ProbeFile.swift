@@ -2,8 +2,8 @@ import Glibc
 import KVSystem
 import Synchronization
 
-/// A file for probing the disk. It writes and syncs one block as the journal does, because a throttled volume can delay
-/// data but not metadata.
+/// A file for probing the disk. The probe writes and syncs a data block, as the journal does, because a throttled
+/// volume can delay data writes while metadata writes remain fast.
 final class ProbeFile: Sendable {
     private static let block = [UInt8](repeating: 0xA5, count: 4_096)
     /// `O_TMPFILE`, which Swift does not import. An unnamed file does not interfere with other tools, and a crash does
@@ -17,7 +17,7 @@ final class ProbeFile: Sendable {
 
     deinit { descriptor.locked { if $0 >= 0 { close($0) } } }
 
-    /// Blocks until the disk has responded, and returns 0 or an `errno` value.
+    /// Writes and syncs one block, blocking until the disk has responded. Returns 0 or an `errno` value.
     func sync() -> Int32 {
         descriptor.locked { file in
             if file < 0 { file = open(directory, Self.tmpfileFlag | O_WRONLY | O_CLOEXEC, 0o600) }

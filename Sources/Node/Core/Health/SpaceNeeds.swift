@@ -17,7 +17,8 @@ extension Operation {
 
     var isRemoval: Bool { if case .transaction(let transaction) = self { transaction.isRemoval } else { false } }
 
-    /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s.
+    /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s: small records that list data to
+    /// be deleted, which a full disk accepts like deletes.
     var storesOnlyReclaimNotes: Bool {
         guard case .transaction(let transaction) = self, transaction.otherwise.isEmpty else { return false }
         return transaction.then.allSatisfy { operation in

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Storage failures that produce no error (stalls and corruption), and their effect on the node's readiness.
+/// The state of the storage faults that return no error (stalls and corruption), and their effect on the node's
+/// readiness.
 struct StorageHealth: Sendable {
     /// The duration after which a sync is reported as hung. A busy disk can take seconds for a sync.
     static let stallMilliseconds: UInt64 = 5_000
@@ -8,13 +9,13 @@ struct StorageHealth: Sendable {
 
     /// How long the journal or the disk probe has been waiting for a sync.
     var syncMilliseconds: UInt64 = 0
-    /// How long the backend has been working on a batch that exceeded its timeout.
+    /// How long the backend has been writing a batch that has exceeded its timeout; `nil` if there is no such batch.
     var flushMilliseconds: UInt64?
-    /// How long the core has been unresponsive: see `CoreWatchdog`.
+    /// How long the core's event loop has been blocked; `nil` if it is responsive. See `CoreWatchdog`.
     var blockedMilliseconds: UInt64?
     var isBufferFull = false
     var corruption = CorruptionReport()
-    /// Whether another node leads a partition that is quarantined here.
+    /// Whether a replica that is quarantined here can be rebuilt, because a connected peer leads its partition.
     var isRebuilding = false
 
     var longestStallMilliseconds: UInt64 { max(syncMilliseconds, flushMilliseconds ?? 0, blockedMilliseconds ?? 0) }

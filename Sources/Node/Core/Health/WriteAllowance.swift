@@ -1,9 +1,10 @@
 import KVProtocols
 import KVReplication
 
-/// Lets each partition write a little more while the write buffer is at its limit. A client that fills the buffer uses
-/// up only the allowance of its own partitions, so writes to other partitions continue. Small writes get a 25% larger
-/// allowance, so they also continue in a partition that they share with large writes.
+/// A per-partition budget of bytes that may still be written while the write buffer is at its limit. A client that
+/// fills the buffer uses up only the allowance of the partitions that it writes to, so writes to other partitions
+/// continue. Small writes get a 25% larger allowance, so they also continue in a partition that they share with large
+/// writes.
 struct WriteAllowance {
     /// The approximate memory use of a record with a long key, excluding its value.
     private static let recordBytes: Int = 512
@@ -12,7 +13,8 @@ struct WriteAllowance {
     private let bytesPerPartition: Int
     private var used: [PartitionID: Int] = [:]
 
-    /// All allowances together are 5/8 of the limit, which stays below the size at which followers drop records.
+    /// Divides half of `bufferLimit` among the partitions. With the extra 25% for small writes, the allowances total
+    /// 5/8 of the limit, so the buffer stays below the size at which followers drop records.
     init(bufferLimit: Int, partitions: Int) { bytesPerPartition = bufferLimit / 2 / max(partitions, 1) }
 
     func fits(_ operation: Operation, in partition: PartitionID) -> Bool {

@@ -13,11 +13,13 @@ enum CoreCommand: Sendable {
     case listLocally(ListRequest, completion: @Sendable (ListReply) -> Void)
     case peer(PeerEvent)
     case storage(StorageEvent)
-    /// `completion` is called once everything staged so far is durable, or with `false` if it never will be.
+    /// Calls `completion` with `true` once all writes staged for the journal so far are durable, or with `false` if
+    /// they never will be.
     case whenDurable(completion: @Sendable (Bool) -> Void)
     /// The node is shutting down: cancels all current and future waits for durability.
     case stopWaiting
-    /// The given node did not respond, or does not lead these partitions although it was sent requests for them.
+    /// Discards the given node as the cached leader of these partitions, because it did not respond or does not lead
+    /// them.
     case invalidateLeader(NodeID, [PartitionID])
     case report(completion: @Sendable (CoreReport) -> Void)
     /// Runs a closure on the core, for a rare request that needs no command of its own. The closure receives `nil` if
@@ -44,14 +46,14 @@ struct CoreReport: Sendable {
     var isRolledBack = false
     var statistics: StorageStatistics?
     var overlayBytes: Int
-    /// The number of corrupt records that await repair. `replacedCorrupt` counts the repaired ones.
+    /// The number of corrupt records that await repair.
     var corrupt: Int
     var replacedCorrupt: UInt64
     var lastScrub: ScrubPass?
     var replicas: Int
     var leaderless: Int
     var leading: [Heartbeat.Leading]
-    /// The leader of each partition as far as this node knows.
+    /// The leader of each partition as far as this node knows, indexed by partition ID.
     var leaders: [NodeID?]
     var connected: [NodeID]
     /// Whether the node is shutting down and transferring its leaderships.
@@ -66,11 +68,11 @@ struct CoreReport: Sendable {
     var followUp = QuarantineFollowUp()
     var leftBehind: LeftBehind?
     var servedBoot: UInt64?
-    /// See `Heartbeat.isServing`.
+    /// Whether the node and its peers can commit writes to a partition, or could when a recovery dropped the node.
     var isServing = false
     var failures: [FailedRequests] = []
     var unstable: [NodeID] = []
-    /// See `Heartbeat.following`.
+    /// The partitions in which this node follows a leader that the controller lists in `HeartbeatReply.silent`.
     var following: [PartitionID] = []
 }
 

@@ -1,16 +1,17 @@
 import KVStorage
 import Logging
 
-/// The resources that all parts of the core share, and the time of the current turn.
+/// The resources that all parts of the core share, and the time at which the current turn (one iteration of the core)
+/// began.
 final class CoreContext {
     let settings: NodeSettings
     let storage: NodeStorage
     let prefetcher: Prefetcher
     let logger: Logger
     let clock: NodeClock
-    /// Monotonic milliseconds.
+    /// The monotonic time, in milliseconds.
     private(set) var now: UInt64 = 0
-    /// Milliseconds since 1970.
+    /// The wall-clock time, in milliseconds since 1970.
     private(set) var wall: UInt64 = 0
 
     init(settings: NodeSettings, storage: NodeStorage, logger: Logger, clock: NodeClock) {

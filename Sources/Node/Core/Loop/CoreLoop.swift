@@ -5,17 +5,19 @@ import KVPeers
 import Logging
 import NIOCore
 
-/// Runs the core on its event loop, and owns its mailbox. The rest of the node may call it from any thread.
+/// Runs the core on its event loop, and owns its mailbox. The rest of the node may call this class from any thread.
 ///
 /// The core shares the event loop of the peer links. Everything that one iteration of the loop reads from all sockets
-/// is handled in one turn of the core, and the resulting messages are sent in the same iteration. A message therefore
-/// costs no thread switch, and messages that arrive together are handled and synced as one batch, without added delay.
+/// is handled in one call of `NodeCore.turn`, and the resulting messages are sent in the same iteration. A message
+/// therefore costs no thread switch, and messages that arrive together are handled and synced as one batch, without
+/// added delay.
 ///
-/// `@unchecked Sendable`: its variables are accessed only on `loop`'s thread.
+/// `@unchecked Sendable`: the mutable properties are accessed only on `loop`'s thread.
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private static let workBetweenPauses: TimeAmount = .milliseconds(20)
     private static let pauseLength: TimeAmount = .microseconds(100)
-    /// If a task starts within this time, no other work was queued before it.
+    /// The loop counts as idle if a newly queued task starts within this time, because then no other work was queued
+    /// before the task.
     private static let idleDelay: TimeAmount = .microseconds(10)
     private static let idleAttempts: Int = 64
 
@@ -70,9 +72,9 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         self.core = nil
     }
 
-    /// Suspends turns briefly, so that SwiftNIO reads its sockets, which it does only when its task queue is empty.
-    /// Watchers and other threads can post a command during every turn. Without a pause, they would starve the peers'
-    /// heartbeats for as long as they are busy.
+    /// Suspends turns briefly so that SwiftNIO reads its sockets. SwiftNIO reads them only when its task queue is
+    /// empty. Watchers and other threads can post a command during every turn, so without a pause they would starve the
+    /// peers' heartbeats for as long as they are busy.
     private func pause() {
         (isPaused, workSincePause) = (true, .zero)
         resumeWhenIdle(attempts: Self.idleAttempts)
@@ -149,7 +151,8 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    /// Runs `body` within a turn of the core, or immediately with `nil` if the core has stopped.
+    /// Runs `body` within a turn of the core, without waiting for it. If the core has stopped, calls `body` immediately
+    /// with `nil`.
     func run(_ body: @escaping @Sendable (NodeCore?) -> Void) {
         if !put(.perform(body)) { body(nil) }
     }
@@ -161,7 +164,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
-    /// Waits until everything staged so far is durable, which can take hours while the disk is full.
+    /// Waits until all writes staged for the journal so far are durable, which can take hours while the disk is full.
     /// - Returns: `false` if the staged writes will never be durable, or if the task is cancelled because the node is
     ///   stopping.
     func durable() async -> Bool {

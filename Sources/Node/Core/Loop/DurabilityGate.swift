@@ -11,17 +11,19 @@ struct DurabilityGate {
         var outgoing: Outgoing
     }
 
-    /// The most messages that are held, at about 200 bytes each. With a full disk the journal may stall for hours.
+    /// The maximum number of held messages, at about 200 bytes each. A limit is needed because the journal may stall
+    /// for hours when the disk is full.
     static let maximumHeld = 65_536
 
     /// The held messages, oldest first. Unlike a `CircularBuffer`, an array lets `release` inspect an element and move
     /// it out without copying it.
     private var held: [Held] = []
-    /// How many elements at the front of `held` have been released. They are removed once no more can be released.
+    /// The number of elements at the front of `held` that have been released. `release` removes them all together when
+    /// it reaches a message that is not yet durable, or the end of the array.
     private var released: Int = 0
     private var waiters = CircularBuffer<(position: UInt64, completion: @Sendable (Bool) -> Void)>()
     private var isWaitingCancelled = false
-    /// The number of messages dropped at the limit.
+    /// The number of messages that were dropped because `maximumHeld` was reached.
     private(set) var dropped: UInt64 = 0
 
     /// Holds a message until its position is durable.
@@ -32,7 +34,7 @@ struct DurabilityGate {
         held.append(message)
     }
 
-    /// Returns the oldest message if its position is durable.
+    /// Releases and returns the oldest held message if its position is durable. Returns `nil` otherwise.
     mutating func release(upTo durable: UInt64) -> Held? {
         guard released < held.count, held[released].position <= durable else {
             if released > 0 { held.removeFirst(exchange(&released, with: 0)) }
@@ -62,7 +64,7 @@ struct DurabilityGate {
         }
     }
 
-    /// The violated invariants at the end of a turn.
+    /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants(durable: UInt64, appended: UInt64) -> [String] {
         [held[released...].map(\.position), waiters.map(\.position)].compactMap { positions in
             let bounded = [durable + 1] + positions + [appended]

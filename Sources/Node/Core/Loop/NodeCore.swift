@@ -39,7 +39,8 @@ final class NodeCore {
     private(set) var turns: UInt64 = 0
     private(set) var isStopped = false
 
-    /// - Parameter onMoveProgress: called when the controller should get a heartbeat soon.
+    /// - Parameter onMoveProgress: called after a change that the controller is waiting for, such as a step in a
+    ///   partition move, so that the next heartbeat is sent early.
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
         clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
@@ -101,7 +102,7 @@ final class NodeCore {
             lastDeadlineCheck = now
             operations.expireOverdue()
             requests.expireOverdue()
-            // If a read hangs, the wait for its prefetch ends without an event.
+            // A prefetch whose backend read hangs produces no event, so its timeout has to be polled.
             resumePrefetched()
         }
         reads.endTurn()
@@ -120,9 +121,10 @@ final class NodeCore {
         peers.flush()
     }
 
-    /// Advances the applications, and repeats while new outcomes arrive. An outcome at the end of the state machines'
-    /// turn thus lets an application submit its next operation without waiting for another turn. The limit keeps a
-    /// single node, whose reads need no peer, from looping indefinitely.
+    /// Advances the partitions' applications (see `PartitionApplication`), and repeats while their operations produce
+    /// new outcomes. If `replicas.endTurn` completes an operation, the application can thus submit its next operation
+    /// without waiting for another turn. The repetitions are limited because on a single node reads complete without a
+    /// peer, so the loop might never end.
     private func advanceApplications() {
         for _ in 0..<4 {
             applications.advance()
@@ -160,11 +162,13 @@ final class NodeCore {
         reads.resumePrefetched()
     }
 
-    /// Handles a change in a replica's status. Returns whether the controller is waiting for the change.
+    /// Handles a change in a replica's status.
+    /// - Returns: whether the controller is waiting for the change, so that a heartbeat should be sent early.
     private func noteStatus(of replica: LocalReplica) -> Bool {
         operations.note(leader: replica.machine.leader, of: replica.partition)
         requests.noteChanges(in: replica.partition)
-        // In the journal, this entry precedes the writes that the leader acknowledges from now on.
+        // The journal entry that marks this node as serving precedes all writes that the leader acknowledges from now
+        // on.
         if replica.machine.leader != nil { cluster.recordServing() }
         context.logger.debug(
             "partition status changed",
@@ -191,7 +195,8 @@ final class NodeCore {
         }
     }
 
-    /// Handles a report that a recovery has dropped `node`: see `SystemPartition.recordDrop`.
+    /// Handles a report that a cluster recovery has dropped `node` from the cluster: see `SystemPartition.recordDrop`.
+    /// - Parameter witness: the peer that sent the report; `nil` for the controller.
     func recordDrop(of node: NodeID, by witness: NodeID?, wasServing: Bool = false) {
         guard node == cluster.me, cluster.recordDrop(by: witness, wasServing: wasServing || isServing) else {
             return
@@ -199,7 +204,8 @@ final class NodeCore {
         replicas.stepAll(.resign)
     }
 
-    /// The violated invariants of all components, between turns. For simulations: servers never call it.
+    /// Returns the violated invariants of all components. Call it between turns. Only simulations call it, never
+    /// servers.
     func checkInvariants() -> [String] {
         guard !isStopped else { return [] }
         let parts = [
@@ -330,8 +336,8 @@ final class NodeCore {
         disk.monitor.noteRecovery()
     }
 
-    /// Adopts the identity that the controller assigned. Records and promises under a different identity are wiped,
-    /// because no quorum depends on them now.
+    /// Adopts the identity that the controller assigned. If the node ID or the cluster changes, the records and
+    /// promises of the old identity are wiped, because no quorum depends on them now.
     func adopt(_ assigned: NodeIdentity) {
         guard assigned != cluster.identity else { return }
         let isDifferentIdentity = assigned.node != cluster.me || assigned.cluster != cluster.identity.cluster

@@ -7,7 +7,7 @@ import Logging
 /// links close. Times are in milliseconds.
 final class Shutdown {
     private static let transferTimeout: UInt64 = 8_000
-    /// If the last client operation on this node was this long ago, no client is assumed to depend on it.
+    /// After this long without a client operation, the node assumes that no client depends on it.
     private static let idleAfter: UInt64 = 1_000
     /// How long operations may keep looking for a leader after the transfer, and how long the final operations may
     /// take.
@@ -74,7 +74,8 @@ final class Shutdown {
             for completion in leaveCompletions { completion() }
             leaveCompletions = []
         }
-        // The HTTP server waits for these operations before it closes, and clients can use other nodes.
+        // Expire the operations that are still waiting for a leader: the HTTP server cannot close until they finish,
+        // and their clients can use other nodes.
         if let leftAt, now >= leftAt + Self.drainTimeout { operations.expireWaiting() }
         if !finishCompletions.isEmpty, let finishingAt, operations.count == 0 || now >= finishingAt + Self.drainTimeout
         {

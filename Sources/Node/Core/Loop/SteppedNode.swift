@@ -6,7 +6,8 @@ import Logging
 
 /// A node's core and storage without threads, sockets or a controller: nothing happens outside of `step`.
 ///
-/// It is for the cost benchmark, which has to run the optimized code, and so cannot import this module for testing.
+/// This class exists for the cost benchmark, which has to run optimized code and therefore cannot use
+/// `@testable import`.
 package final class SteppedNode {
     private let core: NodeCore
     private let mailbox = Mailbox()

@@ -1,18 +1,20 @@
 import KVReplication
 
-/// Lets the writes of a committed transaction share the journal's next sync, instead of triggering their own. They are
-/// already durable in the transaction record. This affects only timing: `DurabilityGate` still holds the votes for
-/// these writes.
+/// Lets the writes of a committed transaction share the journal's next sync, instead of triggering a sync of their own.
+/// The writes are already durable in the transaction record. The delay affects only timing: `DurabilityGate` still
+/// holds the acknowledgements of these writes until the sync.
 struct SyncDelay {
-    /// The longest delay, in milliseconds. The first turn after this time starts the sync.
+    /// The maximum delay, in milliseconds. The first turn after this time starts the sync.
     private static let maximumMilliseconds: UInt64 = 4
 
-    /// The journal position of the last commit.
+    /// The journal position up to which a sync has been requested.
     private var committed: UInt64 = 0
-    /// The current delay. It is set while every entry after `committed` and up to `position` may wait.
+    /// The current delay and its deadline. It is set while every entry after `committed` and up to `position` may wait
+    /// for a later sync.
     private var delay: (position: UInt64, until: UInt64)?
 
-    /// Records a step that has messages to send once the journal is durable up to `position`.
+    /// Starts, extends or cancels the delay after a state machine step. The step staged the journal entries after
+    /// `before` and up to `position`, and has messages to send once those entries are durable.
     mutating func note(_ output: borrowing Output, stagedAfter before: UInt64, upTo position: UInt64, now: UInt64) {
         guard output.mayWait, before == delay?.position ?? committed,
             output.afterPersist.allSatisfy({ if case .applied = $0.message { true } else { false } })
@@ -20,7 +22,7 @@ struct SyncDelay {
         delay = (position, delay?.until ?? now + Self.maximumMilliseconds)
     }
 
-    /// Whether the caller has to commit now.
+    /// Returns whether the caller has to pass the staged entries to the journal for a sync now. If so, ends the delay.
     mutating func isDue(appended: UInt64, now: UInt64) -> Bool {
         if let delay, delay.position == appended, now < delay.until { return false }
         (committed, delay) = (appended, nil)

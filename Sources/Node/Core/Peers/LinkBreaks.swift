@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// Detects links that keep breaking. A link that carries handshakes and pings, but not data, is never down for long, so
-/// its breaks are counted instead. Times are in milliseconds.
+/// Detects flapping links. A link that carries handshakes and pings but fails on data is never down for long, so this
+/// type counts disconnections instead of measuring downtime. Times are in milliseconds.
 struct LinkBreaks {
     private static let limit: Int = 3
-    /// A link's count of breaks is reset after this long without a break.
+    /// A link's count of disconnections is reset after this long without a disconnection.
     private static let resetMilliseconds: UInt64 = 6_000
 
     private var breaks: [NodeID: (count: Int, at: UInt64)] = [:]

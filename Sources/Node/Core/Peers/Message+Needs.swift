@@ -3,7 +3,7 @@ import KVReplication
 
 /// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
-    /// The cluster level that the message's stored form needs, if older releases can't read it.
+    /// The minimum cluster version for storing the message's contents; `nil` if all releases can read them.
     var storedLevel: Int? {
         if case .register = self { return ClusterLevel.transactions }
         return membership?.isSized == true ? ClusterLevel.quorums : nil

@@ -1,8 +1,8 @@
 import KVReplication
 import KVPeers
 
-/// A node's announcement of its own state to its peers. Each notice is sent as an unsolicited reply, so that releases
-/// of every cluster level can decode it. Releases that do not know its meaning drop it.
+/// A node's announcement of its own state to its peers. Each notice is encoded as an unsolicited reply, so that nodes
+/// can decode it at every cluster version. Releases that do not know its meaning drop it.
 enum Notice {
     /// The node is shutting down: other replicas should take over its leaderships.
     case leaving
@@ -10,7 +10,7 @@ enum Notice {
     case finished
     /// The node has no disk space for values: see `DiskState`.
     case full
-    /// Follows `full` if the node still has space for removals: see `SpacePolicy`.
+    /// Sent after `full` if the node still has space for writes that only remove data: see `SpacePolicy`.
     case takesRemovals
 
     /// The request ID that marks a reply as a notice. The IDs of real requests start at 1.

@@ -3,11 +3,12 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Admits replication messages to the state machines. With a slow backend, the messages first wait for their keys to be
-/// prefetched.
+/// Filters the replication messages from peers, and delivers them to the partitions' state machines. With a slow
+/// backend, a message first waits for its keys to be prefetched.
 ///
-/// The protocol is safe with messages in any order, but each partition's messages are kept in order: a follower can
-/// confirm a leader's versions only if it has stored exactly the writes that were sent before the leader's claim.
+/// The protocol is safe with messages in any order, but each partition's messages are kept in order. Otherwise verified
+/// reads would fail: a follower can confirm the leader's versions only if it has stored exactly the writes that were
+/// sent before the `verify` message.
 final class PeerInbox {
     private struct Deferred {
         let partition: PartitionID
@@ -81,8 +82,8 @@ final class PeerInbox {
         }
     }
 
-    /// Drops the deferred messages of one peer, or of all if `node` is `nil`. A late message would make a dead leader
-    /// look alive.
+    /// Drops the deferred messages of one peer, or of all peers if `node` is `nil`. Delivering such a message later
+    /// would make a failed leader look alive.
     func discard(from node: NodeID?) {
         deferred.removeAll { item in
             guard node == nil || item.node == node else { return false }
@@ -98,7 +99,8 @@ final class PeerInbox {
             let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
             context.prefetcher.isSlow || !disk.hasSpace(for: writes)
         {
-            // Handled separately, each write gets its own prefetch, and deletes fit on a full disk.
+            // Split the transaction into single writes, so that each write gets its own prefetch, and the deletes are
+            // accepted even on a full disk.
             for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }
             return
         }

@@ -44,7 +44,8 @@ final class PeerRequests {
         peers.post(.request(id: id, request), to: node)
     }
 
-    /// Saves a watch checkpoint here and on the next two nodes, because the watch may resume elsewhere.
+    /// Saves a watch checkpoint on this node and on the next two connected nodes in ID order, because the watch may
+    /// resume on another node.
     func share(_ cursor: [UInt8], as checkpoint: UInt64) {
         checkpoints.save(cursor, as: checkpoint)
         let (me, others) = (operations.me, peers.connected.subtracting(peers.stoppingNodes).sorted())
@@ -109,7 +110,7 @@ final class PeerRequests {
 
     func respondToWatchPolls() {
         watches.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
-            // Watches poll, so they need not wait for the reads that they start.
+            // A watch polls again, so it need not wait for the prefetches that this lookup starts.
             defer { _ = context.prefetcher.takeMisses() }
             return replicas[partition]?.changes(after: version, prefix: prefix, limit: limit, now: context.now)
         }
@@ -138,7 +139,7 @@ final class PeerRequests {
                 prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)
             reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
         case .saveCursor:
-            completion(nil)  // Only `share` sends it.
+            completion(nil)  // Only `share` sends this request.
         case .cursor(let checkpoint):
             completion(.cursor(checkpoints[checkpoint] ?? []))
         case .watch(let partitions, let prefix, let values, let wait):

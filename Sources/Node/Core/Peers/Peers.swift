@@ -28,8 +28,9 @@ final class Peers {
     private var outbox: [Batch] = []
     private var lastID: UInt64
 
-    /// - Parameter boot: makes request IDs differ from those of earlier processes. A leader may still respond to an
-    ///   earlier process's request, and that response would be mistaken for the response to a new request.
+    /// - Parameter boot: the node's boot counter, which makes request IDs differ from those of earlier processes. A
+    ///   leader may still respond to an earlier process's request, and that response would be mistaken for the response
+    ///   to a new request.
     init(links: any PeerLinks, boot: UInt64) {
         self.links = links
         lastID = (boot % (1 << 23)) << 40
@@ -51,14 +52,14 @@ final class Peers {
     }
 
     /// Records that the peer has disconnected.
-    /// - Parameter isStopping: whether this node is shutting down. A stopping node does not wait for peers that stop
-    ///   with it.
+    /// - Parameter isStopping: whether this node is shutting down. If so, a stopping peer stays in `stoppingNodes`, so
+    ///   that this node does not wait for peers that are stopping at the same time.
     func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
         connected.remove(node)
         breaks.note(node, now: now)
         outbox.removeAll { $0.node == node && $0.messages.isEmpty }
         backoff.disconnected(node, isClean: stoppingNodes.contains(node), now: now)
-        // A node that loses all its peers is probably the faulty one.
+        // If this node has lost all its peers, the fault is probably here, so the peers are not penalized.
         if connected.isEmpty { backoff.reset() }
         finished.remove(node)
         if !isStopping { stoppingNodes.remove(node) }
@@ -102,7 +103,7 @@ final class Peers {
         }
     }
 
-    /// The violated invariants at the end of a turn.
+    /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         (outbox.allSatisfy(\.messages.isEmpty) ? [] : ["messages are left in the outbox"])
             + (finished.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])

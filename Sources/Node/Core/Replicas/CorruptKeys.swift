@@ -1,17 +1,17 @@
 import KVProtocols
 
-/// The keys of one partition whose records in the backend fail verification, from when the scrub or a listing finds
-/// them until the records are replaced. Confined to the core's thread.
+/// The keys of one partition whose records in the backend fail verification. A key is added when the scrub or a listing
+/// finds its record corrupt, and removed when the record is replaced. Confined to the core's thread.
 ///
 /// Until a record is replaced, its version is treated as unknown, even if its header is readable. The partition's
-/// digest therefore differs from those of the other replicas, walks report the keys as corrupt, and the leader sends
-/// its own records.
+/// digest therefore differs from those of the other replicas. When the leader then compares versions key by key (a
+/// walk), this replica reports the keys as corrupt, and the leader sends its own records.
 struct CorruptKeys {
     /// The maximum number of keys. Further corrupt keys are left to the next scrub pass.
     static let limit = 4_096
 
     private(set) var keys: Set<Key> = []
-    /// The keys that have been removed from `keys`, up to the same limit.
+    /// The keys whose corrupt records have been replaced; at most `limit` keys.
     private(set) var replaced: Set<Key> = []
 
     /// Adds a key. Returns `false` if the key is already present, or the limit is reached.

@@ -9,8 +9,8 @@ final class ExpiryQueue {
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
-    /// The holds that delay expiry. A key with a hold is not expired when it is due, and `next` returns it again a
-    /// second later.
+    /// The key prefixes whose expiry an application has delayed. Such a key is not deleted at its expiry time, and
+    /// `next` returns it again a second later.
     var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
@@ -18,13 +18,13 @@ final class ExpiryQueue {
     /// The remaining keys of the slot that `next` has taken out of `slots`. Their records may have been replaced since.
     private var due: ArraySlice<Key> = []
     private var dueSlot: UInt64 = 0
-    /// `earliest` and `latest` are the lower and upper bounds of all slots.
+    /// A lower bound of all slot numbers. `latest` is an upper bound.
     private var earliest = UInt64.max
     private var latest: UInt64 = 0
 
     init(capacity: Int = 131_072) { self.capacity = capacity }
 
-    /// Updates the queue for a record that replaces the key's previous one.
+    /// Updates the queue after `record` has replaced the key's previous record.
     func stored(_ key: Key, _ record: Record) {
         if !entries.isEmpty { remove(key) }
         guard record.expiresAt != 0, !record.isTombstone else { return }
@@ -69,7 +69,8 @@ final class ExpiryQueue {
     private func remove(_ key: Key) {
         guard let slot = entries.removeValue(forKey: key)?.slot else { return }
         slots[slot]?.remove(key)
-        // A set never shrinks, and renewals can leave a few keys in each of many slots that were large.
+        // Rebuild a sparse set, because a `Set` never frees capacity. TTL renewals can leave a few keys in each of many
+        // slots that were once large.
         guard let keys = slots[slot], keys.count <= keys.capacity / 8 else { return }
         slots[slot] = keys.isEmpty ? nil : Set(Array(keys))
     }

@@ -23,8 +23,8 @@ final class IntegrityChecker {
     }
 
     /// Handles a record in the backend that failed verification. If this node would still serve the record, its version
-    /// is treated as unknown from now on. If this node is a follower, the leader notices that when it compares digests.
-    /// If this node is the leader, it queries its followers immediately.
+    /// is treated as unknown from now on. If this node is a follower, the leader notices the unknown version when it
+    /// compares digests. If this node is the leader, it queries its followers for the record immediately.
     /// - Parameter isCurrent: whether the error occurred in this turn, so that the record cannot have been replaced
     ///   since.
     func foundCorrupt(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
@@ -36,12 +36,13 @@ final class IntegrityChecker {
                 "corrupt record found: it will be repaired from another replica",
                 metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
             context.logger.trace("corrupt record", metadata: ["kv.key": "\(key)", "error": "\(error)"])
-            // If the corruption is in the key itself, another key is missing.
+            // Check the whole replica too: if the key's bytes are corrupt, the record's real key is now missing.
             replicas.step(partition, .beginIntegrityCheck(isUrgent: false))
         }
-        // Peers would drop every message about a key of another partition.
+        // A key of another partition cannot be repaired individually, because peers drop every message about it.
         let isForeign = key.partition(of: context.settings.partitions) != partition
-        // A backend may skip a repair, as SQLite does when the page in its cache already has those bytes.
+        // A repaired record can be found corrupt again, because a backend may skip the repair's write. SQLite does so
+        // when the page in its cache already has those bytes.
         let hasRecurred = replica.store.corrupt.replaced.contains(key)
         let hasPeers = replica.machine.state.membership.everyone.count > 1
         replicas.step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .corruptRecord(key))
@@ -58,8 +59,8 @@ final class IntegrityChecker {
         }
     }
 
-    /// Handles a key that the scrub's scan returned but its lookup did not find. Repeats both on the core, where no
-    /// purge can run between them.
+    /// Handles a key that the scrub's scan returned but a lookup did not find. Repeats the scan and the lookup on the
+    /// core, where no purge can run between them, and quarantines the replica if they still disagree.
     func foundUnreachable(_ key: Key, by request: ScanRequest) {
         let (partition, storage) = (request.partition, context.storage)
         guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {

@@ -2,10 +2,10 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Divides the core's time between requests and the scans by which replicas verify themselves. It budgets by the time
-/// that scans take, so a slow backend is scanned slowly.
+/// Divides the core's time between requests and the replicas' integrity scans. The budget is measured in scan time
+/// rather than in pages, so a slow backend is scanned slowly.
 struct IntegrityScheduler {
-    /// The most pages in one time slice. This ends a slice in which scans fail without taking time.
+    /// The maximum number of pages in one time slice. The limit ends a slice in which scans fail without taking time.
     private static let maximumPages = 256
 
     private let clock: NodeClock
@@ -13,9 +13,10 @@ struct IntegrityScheduler {
     private var background: [PartitionID] = []
     private var nextUrgentScanAt: UInt64 = 0
     private var nextBackgroundScanAt: UInt64 = 0
-    /// Rotates among partitions, so that an unreadable partition does not block the rest.
+    /// The round-robin index into the queue of partitions, so that an unreadable partition does not block the rest.
     private var turn = 0
-    /// A slice whose page is being prefetched. The wait is charged like a scan, because it occupies the disk.
+    /// The time slice that is waiting for its page to be prefetched, if any. The wait counts as scan time, because the
+    /// prefetch occupies the disk.
     private var suspended: (began: UInt64, fetches: [Fetch])?
 
     init(clock: NodeClock) { self.clock = clock }

@@ -5,7 +5,7 @@ import KVProtocols
 /// The current leader keeps this history, so it also covers a peer that is in a crash loop. Elections are not delayed.
 struct LeadershipBackoff {
     private struct Peer {
-        /// How long the peer must stay connected before it regains leadership.
+        /// How long the peer must stay connected before it regains leadership, in milliseconds.
         var delay: UInt64 = 0
         var connectedAt: UInt64?
     }
@@ -15,8 +15,7 @@ struct LeadershipBackoff {
     private static let maximumMilliseconds: UInt64 = 60_000
     /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
     private static let stableMilliseconds: UInt64 = 60_000
-    /// A gap of `pauseMilliseconds` between turns may make peers close their links. `graceMilliseconds` is the time
-    /// that this node takes to notice the closed links.
+    /// A gap of this length between turns counts as a pause of this node, which may make peers close their links.
     private static let pauseMilliseconds: UInt64 = 500
     private static let graceMilliseconds: UInt64 = 2_000
 

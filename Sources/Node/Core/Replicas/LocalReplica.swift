@@ -16,7 +16,8 @@ final class LocalReplica {
     var store: PartitionStore { turn.store }
     var awaitsTurnEnd: Bool { machine.awaitsTurnEnd }
 
-    /// Not inlined, because inlining it into a comparison crashes Swift 6.3's optimizer.
+    /// The ballot with which this node leads the partition, if it does. The property is not inlined, because inlining
+    /// it into a comparison crashes Swift 6.3's optimizer.
     @inline(never) var leadingBallot: Ballot? { machine.leadingBallot }
 
     /// Steps the state machine with one input.

@@ -4,8 +4,8 @@ import KVStorage
 
 /// One partition of the node's storage, as seen by its state machine.
 struct PartitionStore: ReplicaStore {
-    /// The length of the scan queue at which deferrable scans must wait. They share the queue with scans that requests
-    /// are waiting for.
+    /// The length of the prefetcher's scan queue at which deferrable scans must wait. The limit exists because they
+    /// share the queue with scans that requests are waiting for.
     private static let maximumDeferrableScans = 256
 
     let partition: PartitionID
@@ -18,12 +18,12 @@ struct PartitionStore: ReplicaStore {
     var corrupt = CorruptKeys()
     /// The number of corrupt records that have been replaced since startup.
     private(set) var replacedCorrupt: UInt64 = 0
-    /// The progress of walks, for display only.
+    /// The progress of walks (key-by-key comparisons with other replicas), for display only.
     let walkCount = WalkCount()
     /// The earliest time to log an unavailable backend again, in milliseconds of the storage's clock.
     private var nextLogAt: UInt64 = 0
     private(set) var quarantine: Version?
-    /// The last failure of a call that can't throw, until the core has logged it.
+    /// The last storage error in a non-throwing method. It is kept until the core has logged it.
     var failure: StorageError?
 
     init(
@@ -42,8 +42,8 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
-    /// The name under which the partition's quarantine is stored in the node's metadata. Older releases ignore the
-    /// entry. Its value is a version in text form.
+    /// The name of the node metadata entry that stores the partition's quarantine, as a version in text form. Older
+    /// releases ignore the entry.
     static func quarantineName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
     private var quarantineName: String { Self.quarantineName(of: partition) }
 
@@ -163,7 +163,7 @@ struct PartitionStore: ReplicaStore {
     var awaitsFlush: Bool { storage.isFarAheadOfFreeSpace }
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
-        // The ballast covers small writes.
+        // The ballast, which is disk space reserved for a full disk, covers small writes.
         bytes <= storage.reserveUnit / 4
             || bytes + storage.unapplied.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0
@@ -204,7 +204,8 @@ struct PartitionStore: ReplicaStore {
     }
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
-        // If each page costs as much as scanning the whole partition, fewer pages are cheaper.
+        // If the backend does not scan in key order, each page costs as much as scanning the whole partition, so fewer
+        // and larger pages are cheaper.
         let limit = storage.scansInOrder ? limit : max(limit, BackendLoad.scanRecords)
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now

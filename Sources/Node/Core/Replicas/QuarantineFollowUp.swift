@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Tracks the work that follows quarantines, during which a node must not be reported as healthy.
+/// Tracks the work that follows quarantines: checking the node's other replicas, and rebuilding the corrupt ones. The
+/// node must not be reported as healthy until that work has finished.
 struct QuarantineFollowUp {
     /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
     private static let window: UInt64 = 3_600_000

@@ -3,8 +3,8 @@ import KVReplication
 
 /// Ticks the state machines, and limits how many of them repair a replica concurrently.
 struct RepairLimiter {
-    /// The most concurrent repairs. Repairing all partitions of a returning node concurrently would use too much
-    /// memory, and fill the queues in which client requests wait.
+    /// The maximum number of concurrent repairs. Repairing all partitions of a returning node concurrently would use
+    /// too much memory, and fill the queues in which client requests wait.
     static let maximumRepairs = 8
     /// A repair without a response for this many milliseconds no longer counts towards the limit.
     private static let repairTimeout: UInt64 = 1_000

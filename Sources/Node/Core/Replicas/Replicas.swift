@@ -11,7 +11,7 @@ final class Replicas {
         var reply: (UInt64, Outcome) -> Void = { _, _ in }
         var status: (LocalReplica) -> Void = { _ in }
         var changes: (PartitionID) -> Void = { _ in }
-        /// Receives the inputs of `stepAll`, for the system partition.
+        /// Called with each input of `stepAll`, so that the system partition receives it too.
         var broadcast: (Input) -> Void = { _ in }
     }
 
@@ -23,7 +23,7 @@ final class Replicas {
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
     private static let firstConnectionMilliseconds: UInt64 = 1_000
-    /// The most continuations that are queued. Further ones can be dropped, because state machines also retry on their
+    /// The maximum length of `continuations`. Further steps can be dropped, because state machines also retry on their
     /// timers.
     private static let maximumContinuations = 8_192
     private static let maximumAttempts = 4
@@ -47,7 +47,8 @@ final class Replicas {
     /// The loopback messages that `endTurn` is delivering; empty at other times. It is swapped with `loopback`, so that
     /// both arrays keep their capacity.
     private var delivering: [Addressed] = []
-    /// Steps that skipped a slow read, and continue when the read has finished.
+    /// The steps that are waiting for a prefetch instead of blocking on a slow read. Each continues when its reads have
+    /// finished.
     private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
     private var firstConnectionDeadline: UInt64?
     private var isDiskFull = false
@@ -133,7 +134,7 @@ final class Replicas {
     }
 
     func peerDisconnected(_ peer: NodeID) {
-        // A late message would make the peer look alive and delay the election.
+        // Drop the peer's queued messages: delivering one later would make the peer look alive and delay the election.
         continuations.removeAll { if case .message(peer, _, _) = $0.input { true } else { false } }
         stepAll(.peerLost(peer))
     }
@@ -200,7 +201,7 @@ final class Replicas {
         observers.broadcast(input)
     }
 
-    /// Checks one page, or returns the reads that have to finish first.
+    /// Runs the replica's integrity check on one page. Returns the reads that have to finish first, if any.
     func checkIntegrity(_ replica: LocalReplica) -> [Fetch] {
         run(replica, .continueIntegrityCheck)
         return context.prefetcher.takeMisses()
@@ -287,7 +288,8 @@ final class Replicas {
         if syncDelay.isDue(appended: context.storage.appended, now: context.now) { context.storage.commit() }
     }
 
-    /// Calls `completion` once everything staged so far is durable; with `false` if the wait is cancelled.
+    /// Calls `completion` with `true` once all writes staged for the journal so far are durable, or with `false` if the
+    /// wait is cancelled.
     func whenDurable(_ completion: @escaping @Sendable (Bool) -> Void) {
         gate.wait(for: context.storage.appended, completion: completion)
     }
@@ -308,7 +310,7 @@ final class Replicas {
         while var held = gate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
     }
 
-    /// The violated invariants at the end of a turn.
+    /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         var violations = gate.checkInvariants(durable: context.storage.durable, appended: context.storage.appended)
         if !loopback.isEmpty || isTouched.contains(true) { violations.append("a machine's turn has not ended") }

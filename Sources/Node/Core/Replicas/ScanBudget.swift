@@ -3,7 +3,7 @@ import KVStorage
 /// Limits the share of the core's time that deferrable scans take. One batch of purges can need thousands of range
 /// scans, which would block a node with a slow backend for seconds. Confined to the core's thread.
 final class ScanBudget {
-    /// Scans get a quarter of the time, in bursts of up to 100 ms.
+    /// Scans get one part in this many of the core's time, in bursts of up to 100 ms.
     private static let share: UInt64 = 4
     private static let burst: UInt64 = 100_000_000
     private static let maximumDebt: UInt64 = 2_000_000_000
@@ -36,7 +36,7 @@ final class ScanBudget {
     /// Accounts for a scan that ends now.
     func charge(since began: UInt64) {
         let now = now
-        // Urgent scans ignore the budget, and must not leave a long debt.
+        // The debt is capped because urgent scans ignore the budget, and must not block deferrable scans for long.
         paidAt = min(max(paidAt, began) + (now - began) * Self.share, now + Self.maximumDebt)
     }
 }

@@ -1,8 +1,9 @@
 import KVProtocols
 import KVReplication
 
-/// Counts the keys that a walk through one partition has passed. The walk itself knows only its position, so the count
-/// comes from the pages that the store returned. Confined to the core's thread.
+/// Counts the keys that a walk has passed. A walk is the scan in which a leader compares a partition's versions with
+/// another replica, key by key. The walk itself knows only its position, so the count comes from the pages that the
+/// store returned. Confined to the core's thread.
 ///
 /// The count is for display only. If two walks overlap, as at a leader change, the count may be wrong until the next
 /// walk begins.
@@ -14,7 +15,7 @@ final class WalkCount {
     /// Records that a page was read after the key `after`; `nil` begins a walk.
     func read(_ page: WalkPage, after: Key?) {
         if let after {
-            // Reading the same page again passes no further keys.
+            // Do not count the keys twice if the same page is read again.
             if after != self.after { passed += UInt64(count(upTo: after)) }
         } else {
             passed = 0
@@ -23,7 +24,7 @@ final class WalkCount {
         self.page = page.entries
     }
 
-    /// The number of keys that the walk has passed in its buckets.
+    /// The number of keys that the walk has passed, in the digest buckets that it covers.
     func keys(behind walk: WalkPosition) -> UInt64 {
         if walk.isFinished { return passed + UInt64(page.count) }
         guard let horizon = walk.after else { return 0 }

@@ -42,21 +42,23 @@ final class BackupRequests {
             dropScan(lowest)
             (reply, corrupt) = replica.backUp(request, newScanBytes: scanBytes, now: context.now, wall: context.wall)
         }
-        // The sender polls, so nothing has to wait for the reads that the step has started.
+        // The backup client polls, so nothing has to wait for the prefetches that this step has started.
         _ = context.prefetcher.takeMisses()
         if let corrupt {
             let error = StorageError(.damaged, "a backup found a corrupt record")
             integrityChecker.foundCorrupt(partition, corrupt, error, isCurrent: true)
         }
         guard reply.state == .complete else { return completion(.backup(reply)) }
-        // A barrier with the `.listing` origin is never retried or forwarded, so it passes under the scan's ballot or
-        // not at all.
+        // The barrier confirms that the scanned records are committed. With the `.listing` origin it is never retried
+        // or forwarded, so it passes under the scan's ballot or not at all.
         operations.begin(
             partition, .barrier, deadline: deadline,
             from: .listing { [reply] in completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
     }
 
-    /// Returns `.passed` if the ballot counter is at least `counter`. Otherwise starts raising the counter.
+    /// Raises the partition's ballot counter, which is the first component of new versions, to at least `counter`.
+    /// - Returns: `.passed` if the ballot counter is already high enough. Otherwise a rejection, after which the caller
+    ///   retries.
     func raiseVersions(in partition: PartitionID, to counter: UInt64) -> Outcome {
         guard let ballot = replicas[partition]?.leadingBallot else { return .refused(.notLeader(leader: nil)) }
         guard ballot.counter < counter else { return .passed }

@@ -5,12 +5,12 @@ import KVProtocols
 /// A network partition may separate just two nodes, or cut only one direction. The leader then correctly remains the
 /// leader, and without detours this node could not reach the leader until the network recovers.
 struct Detours {
-    /// How long a partition may have no known leader here before this node tries its peers. An election has finished by
-    /// then.
+    /// How long this node may know no leader for a partition before it tries its peers. An election normally finishes
+    /// within this time.
     static let timeoutMilliseconds: UInt64 = 300
     private static let relayLifetimeMilliseconds: UInt64 = 5_000
 
-    /// The nodes that recently knew the leader of a partition.
+    /// For each partition, a peer that recently knew its leader, and the time at which that entry expires.
     private var relays: [Int: (node: NodeID, until: UInt64)] = [:]
 
     mutating func note(_ node: NodeID, knowsLeaderOf partition: Int, now: UInt64) {
@@ -30,7 +30,8 @@ struct Detours {
         return others.allSatisfy(view.isConnected) ? nil : others.first(where: view.isConnected)
     }
 
-    /// The node that recently knew the leader, as long as this node can't reach the leader itself.
+    /// The peer that recently knew the leader and should forward the operation; `nil` once this node can reach the
+    /// leader itself.
     mutating func relay(for operation: PendingOperation, hint: NodeID?, in view: some RoutingView) -> NodeID? {
         let index = Int(operation.partition.rawValue)
         guard let (node, until) = relays[index], until > view.now, Self.isAllowed(for: operation, in: view) else {

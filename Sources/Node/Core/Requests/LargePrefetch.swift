@@ -2,13 +2,14 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Uses the reader pool to prefetch the records of transactions with many keys, in parts. The machine reads all keys of
-/// a transaction in one step, which would block the event loop even on a fast backend.
+/// Prefetches the records of transactions with many keys on the reader threads, one batch of keys at a time. The state
+/// machine reads all keys of a transaction in one step, which would otherwise block the event loop even on a fast
+/// backend.
 struct LargePrefetch {
     private struct Job {
         let id: UInt64
         let partition: PartitionID
-        /// The keys to fetch. The first `values` keys also need their values.
+        /// The keys to fetch. The values are fetched only for the first `values` keys.
         let keys: [Key]
         let values: Int
         var next: Int = 0
@@ -32,7 +33,7 @@ struct LargePrefetch {
     /// Queues the operation if it is a large transaction, and returns whether it was queued.
     /// - Parameter isBackingUp: whether a backup may need the values that the operation replaces.
     mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackingUp: Bool) -> Bool {
-        // The holder is submitted again if it had to wait for a flush.
+        // The cache's holder is submitted again if it had to wait for a flush, and must not be queued twice.
         guard case .transaction(let transaction) = operation, transaction.keys.count > 2 * partKeys, holder?.id != id
         else { return false }
         let inputs: [Key] = isBackingUp ? transaction.keys : transaction.inputKeys
@@ -41,8 +42,8 @@ struct LargePrefetch {
         return true
     }
 
-    /// Starts fetching the next part if the previous part has arrived, and returns the ID of the operation that is
-    /// ready, if any.
+    /// Starts fetching the next batch of keys if the previous batch has arrived, and returns the ID of the operation
+    /// that is ready, if any.
     /// - Parameter isPending: whether an operation still lacks its outcome.
     mutating func advance(storage: NodeStorage, now: UInt64, isPending: (UInt64) -> Bool) -> UInt64? {
         defer { storage.prefetcher.keepsReads = !isIdle }

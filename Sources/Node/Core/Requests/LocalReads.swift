@@ -27,7 +27,8 @@ final class LocalReads {
         }
     }
 
-    /// Beyond these limits a read blocks the event loop instead of waiting.
+    /// A read blocks the event loop instead of waiting for a prefetch if this many reads are already waiting, or after
+    /// `maximumAttempts` attempts.
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
 
@@ -40,9 +41,9 @@ final class LocalReads {
     private let operations: OperationRunner
     private let integrityChecker: IntegrityChecker
     private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
-    /// The pages that wait for a later turn, oldest first.
+    /// The page requests that wait for a later turn, oldest first.
     private var postponed: [Job] = []
-    /// The pages that were requested from this leader in the current turn.
+    /// The page requests that this node has received as a leader in the current turn.
     private var arrived: [Job] = []
     private var barriers = PageBarriers()
     /// When the last turn that scanned a page began.
@@ -59,13 +60,13 @@ final class LocalReads {
         run(.record(partition, key, completion), attempt: 1)
     }
 
-    /// See `PartitionReader.read`.
+    /// Reads the records of `keys`, up to a total of about 4 MiB: see `PartitionReader.read`.
     func read(_ partition: PartitionID, _ keys: [Key], completion: @escaping (Result<[Record?], StorageError>) -> Void)
     {
         run(.records(partition, keys, completion), attempt: 1)
     }
 
-    /// See `PartitionReader.keys`.
+    /// Lists one page of the keys that are live at the wall-clock time `wall`: see `PartitionReader.keys`.
     func list(
         _ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64,
         completion: @escaping (Result<KeyPage?, StorageError>) -> Void
@@ -77,7 +78,8 @@ final class LocalReads {
     func readNow(_ partition: PartitionID, _ keys: [Key]) -> [Record?] {
         var (records, bytes): ([Record?], Int) = ([], 0)
         for key in keys where bytes < PageBounds.valueBytes {
-            // The operation that confirms the result hits the same error, and repairs the record.
+            // The error can be ignored here: the operation that later confirms this result hits it too, and repairs the
+            // record.
             let record = try? context.storage.read(partition, key)
             bytes += record?.value?.count ?? 0
             records.append(record)
@@ -105,8 +107,8 @@ final class LocalReads {
         startPage(.localPage(request, completion))
     }
 
-    /// Lists partitions that this node leads. The page is returned only after a barrier has passed in each partition,
-    /// which shows that everything the scan saw is committed.
+    /// Lists partitions that this node leads. The page is returned only after a read barrier has confirmed the
+    /// leadership in each partition, which shows that everything the scan saw is committed.
     func listAsLeader(
         _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
@@ -114,7 +116,7 @@ final class LocalReads {
         arrived.append(.leaderPage(partitions, request, deadline: deadline, completion))
     }
 
-    /// Scans the turn's pages together, so that they share their barriers.
+    /// Scans all pages that were requested in this turn together, so that they share their read barriers.
     func endTurn() {
         guard !arrived.isEmpty else { return }
         for job in exchange(&arrived, with: []) { startPage(job) }

@@ -2,8 +2,8 @@ import KVProtocols
 import KVReplication
 import KVStorage
 
-/// Holds operations back until the reader pool has fetched their records. Operations on the same key stay in order.
-/// Otherwise, operations that need no read overtake the queued ones.
+/// Holds operations back until the reader threads have fetched their records. Operations on the same key stay in order.
+/// An operation that needs no read may overtake queued operations on other keys.
 struct OperationPrefetch {
     enum Decision {
         case ready, queued

@@ -3,18 +3,20 @@ import KVReplication
 import KVStorage
 import KVPeers
 
-/// Admits operations, carries out the router's decisions and delivers the outcomes.
+/// Runs operations from start to finish: admits them, executes or forwards them as `Router` decides, and delivers their
+/// outcomes. It also deletes expired keys, which come from two sources: the in-memory `ExpiryQueue`, and the storage's
+/// background search for expired keys.
 final class OperationRunner {
-    /// The limit on deletes in flight, applied separately to the expiry queue and the expiry search. Clients wait
-    /// behind these deletes.
+    /// The maximum number of expiry deletes in flight, applied separately to the expiry queue and the expiry search. It
+    /// is limited because clients' operations queue behind these deletes.
     private static let maximumExpiring = 1_024
     private static let expiryVisitsPerTick = 4_096
     private static let remindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let calmAfter: UInt64 = 500
-    /// How long an application's write may wait for a flush. The application's other requests, including its deletes,
-    /// queue behind the write.
+    /// How long a write of a partition's application (such as Redis) may wait for a flush. It is limited because the
+    /// application's other requests, including its deletes, queue behind the write.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
     let outcomes: OutcomeMonitor
@@ -66,8 +68,10 @@ final class OperationRunner {
         disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
     }
 
-    /// The partitions in which a write to one of the `expired` keys has been pending since before the key expired. A
-    /// write checks expiry as of its arrival, so it may still find the key, in which case the key was never absent.
+    /// Returns the partitions in which a pending write may still renew one of the `expired` keys, because the write
+    /// arrived before the key expired. A write evaluates expiry at its arrival time, so it may still find the key. In
+    /// that case a listing must not report the key as absent.
+    /// - Parameter expired: the expiry time of each key, in milliseconds since 1970.
     func partitions(mayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
@@ -293,7 +297,8 @@ final class OperationRunner {
         if shutdownRejection == nil { outcomes.note(failed: pending, outcome, from: leader) }
     }
 
-    /// Counts the requests of a front end that does not submit them as operations.
+    /// Adds to the traffic statistics the requests of a listener, such as Redis, that does not submit them as
+    /// operations.
     func add(_ other: Traffic) {
         traffic.reads = zip(traffic.reads, other.reads).map(+)
         traffic.writes = zip(traffic.writes, other.writes).map(+)
@@ -355,15 +360,16 @@ final class OperationRunner {
         return replicas[partition]?.machine.isSynced == true && !disk.rejectsWrites
     }
 
-    /// Reads the key as its leader, which turns an expired value into a tombstone.
+    /// Deletes an expired key by reading it: a read on the leader turns an expired value into a tombstone.
     private func readExpired(_ key: Key, in partition: PartitionID) {
-        // No client requested this read, so it must not slow down repairs as client traffic does.
+        // Restore the time of the last client traffic. No client requested this read, so it must not slow down repairs
+        // as client traffic does.
         let served = lastClientTrafficAt
         begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
         lastClientTrafficAt = served
     }
 
-    /// The violated invariants at the end of a turn.
+    /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         let queued: [UInt64] = (prefetch.ids + largePrefetch.ids).filter { router[$0] != nil }.sorted()
         let isQueued = router.ids { $0.stage == .prefetching } == queued

@@ -2,11 +2,12 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// Holds a leader's pages until a barrier in each partition shows that everything their scans saw is committed. Pages
-/// that were scanned with no message or write in between saw the same state, so they share their barriers.
+/// Holds back the listing pages that a leader has scanned, until a read barrier in each partition confirms that all
+/// scanned records are committed. Pages that were scanned with no message or write in between saw the same state, so
+/// they share their barriers.
 struct PageBarriers {
-    /// The barrier's timeout on full disks. A barrier behind a value that no quorum has space for never passes, but a
-    /// prefix delete still needs the page.
+    /// The barrier's timeout when disks are full. It is short because a barrier behind a value that no quorum has space
+    /// for never passes, while a prefix delete, which frees space, still needs the page.
     private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
     private var groups: [Group] = []
@@ -40,9 +41,10 @@ struct PageBarriers {
     }
 }
 
-/// The pages that cover the same partitions.
+/// The pages that cover the same partitions, and therefore share their barriers.
 ///
-/// `@unchecked Sendable`: like every completion, it is created and called only on the core's thread.
+/// `@unchecked Sendable`: a group is created and used only on the core's thread, where the barriers' completions run
+/// too.
 private final class Group: @unchecked Sendable {
     let partitions: [PartitionID]
     var pages: [(_ failed: [PartitionID]) -> Void] = []

@@ -20,7 +20,8 @@ struct PageMerge {
     private let chunk: Int
     private var cursors: [Cursor]
     private var missedValues = 0
-    /// The number of skipped keys whose purge has not been flushed. Scans omit such keys, but have to read them.
+    /// The number of skipped keys whose purge has not been flushed. Scans omit such keys but still have to read them,
+    /// so they count towards the limit on examined entries.
     private var purgedKeys: Int = 0
 
     private(set) var entries: [KeyRecord] = []
@@ -34,8 +35,8 @@ struct PageMerge {
     private(set) var corrupt: [(partition: PartitionID, key: Key, error: StorageError)] = []
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
-    /// Builds the page. Unless `mayBlock` is set, slow reads are only prefetched, and the page is invalid if the
-    /// prefetcher has misses.
+    /// Builds the page. Unless `mayBlock` is set, a slow read only starts a prefetch. The caller must then discard the
+    /// page, and can detect this case with `Prefetcher.hasMisses`.
     init(
         _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageBounds.entriesExamined
@@ -95,7 +96,7 @@ struct PageMerge {
             (cursors[index].page, cursors[index].after, cursors[index].isLast) = (entries[...], reach, reach == nil)
             guard let reach else { continue }
             purgedKeys += max(0, chunk - entries.count)
-            // Treating the last purged key as a tombstone lets the page end there.
+            // All scanned keys were purged. A placeholder tombstone for the last of them lets the page end at that key.
             if entries.isEmpty {
                 cursors[index].page = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
             }
@@ -106,7 +107,7 @@ struct PageMerge {
     private mutating func nextPage(of cursor: Cursor) -> (entries: [ScanPage.Entry], reach: Key?)? {
         let scan = ScanRequest(
             partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: chunk, values: false)
-        // Each miss restarts the merge, so a partition that needs a second page gets a long one.
+        // Each cache miss restarts the merge, so a partition that needs a second scan reads far ahead.
         let readAhead = cursor.after == request.after ? 2 * chunk : 512
         do {
             if mayBlock { return try storage.scanStep(scan) }

@@ -6,7 +6,7 @@ struct PendingOperation {
     enum Stage: Equatable {
         /// No leader is known, or the leader temporarily rejected the operation.
         case waiting(retryAt: UInt64)
-        /// This node is the leader, and the reader pool is fetching the operation's records.
+        /// This node is the leader, and the reader threads are fetching the operation's records.
         case prefetching
         case atMachine
         case forwarded(NodeID)
@@ -28,9 +28,10 @@ struct PendingOperation {
         case peer(NodeID, id: UInt64)
         /// A peer without a link to the leader.
         case detour(NodeID, id: UInt64)
-        /// A listing of keys that this node leads.
+        /// This node itself, as the leader: a read barrier for a listing or a backup, or a read that deletes an expired
+        /// key.
         case listing(@Sendable (Outcome) -> Void)
-        /// The application of a partition that this node leads under the ballot.
+        /// The application (such as Redis) of a partition that this node leads under the given ballot.
         case application(Ballot, (Outcome) -> Void)
 
         var isClient: Bool {
@@ -63,13 +64,14 @@ struct PendingOperation {
     /// The time since which this node has known no reachable leader.
     var waitingSince: UInt64?
 
-    /// Returns the outcome to send to the forwarding peer. An outcome that could not reach the peer is replaced with a
-    /// rejection, because the peer would otherwise wait until its timeout.
+    /// Returns the outcome to send to the forwarding peer. If the peer could not decode the outcome, or a congested
+    /// link could not carry it, returns an `.overloaded` rejection instead, because the peer would otherwise wait until
+    /// its timeout.
     func deliverable(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool) -> Outcome
     {
         if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation {
-            // A peer that sends a limit can parse this rejection, even if the new cluster level has not reached this
-            // node.
+            // A peer that sets `readLimit` can decode this rejection, even if this node has not learned of the new
+            // cluster version yet.
             let isUnderstood = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
             return isUnderstood ? outcome : .refused(.overloaded)
         }

@@ -2,7 +2,7 @@ import KVProtocols
 import KVStorage
 import NIOCore
 
-/// Work that waits for the reader pool. Within a partition, items resume in order of arrival.
+/// Work that waits for prefetches on the reader threads. Within a partition, items resume in order of arrival.
 struct PrefetchQueue<Item> {
     private var queues: [PartitionID: CircularBuffer<(item: Item, fetches: [Fetch])>] = [:]
     private(set) var count = 0

@@ -2,7 +2,7 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// The facts that routing depends on.
+/// The node's state that `Router` reads: the time, the cluster map, the local replicas' roles and the peer links.
 protocol RoutingView {
     var now: UInt64 { get }
     var me: NodeID { get }
@@ -76,8 +76,8 @@ struct Router {
 
     // MARK: Leaders
 
-    /// The leader as far as this node knows. For a partition without a local replica, this is the last hint, or else
-    /// the preferred leader.
+    /// The leader as far as this node knows. For a partition without a local replica, this is the last known leader if
+    /// it is reachable, or else the first reachable replica.
     func leader(of partition: PartitionID, in view: some RoutingView) -> NodeID? {
         switch view.role(in: partition) {
         case .leader: return view.me
@@ -139,13 +139,14 @@ struct Router {
         operations[ID(id)]?.stage = isPrefetching ? .prefetching : .atMachine
     }
 
-    /// Delays a write that was routed here, but has not been proposed.
+    /// Delays a write until the write buffer has been flushed. The write was routed to this node, but has not been
+    /// proposed.
     mutating func awaitFlush(_ id: UInt64, now: UInt64) {
         operations[ID(id)]?.awaitsFlush = true
         wait(id, now: now)
     }
 
-    /// The operations that are due to be routed again.
+    /// Removes and returns the waiting operations whose retry time has come.
     mutating func takeRetries(now: UInt64) -> [(id: UInt64, operation: PendingOperation)] {
         guard !waiting.isEmpty else { return [] }
         var due: [(UInt64, PendingOperation)] = []
@@ -196,7 +197,8 @@ struct Router {
         case .waiting:
             return abandon(id, Self.missingQuorum(for: operation, in: view) ?? .timeout, in: view)
         case .forwarded where view.now < operation.deadline + Self.graceMilliseconds:
-            // The leader has the same deadline, and its response is more precise than a timeout here.
+            // Wait a little longer. The leader has the same deadline, and its response is more precise than a timeout
+            // here.
             return nil
         case .forwarded, .prefetching, .atMachine:
             return abandon(id, .timeout, in: view)
@@ -234,7 +236,7 @@ struct Router {
         switch refusal {
         case .notLeader(let leader):
             let partition = operation.partition
-            // A hint is useless when it names the node that just rejected the operation, or this node.
+            // The leader named in the rejection is useless if it is the rejecting node itself, or this node.
             let isUselessHint = leader == node || leader == view.me
             if let node, let leader, !isUselessHint, !view.isConnected(leader) {
                 detours.note(node, knowsLeaderOf: Int(partition.rawValue), now: view.now)
@@ -264,7 +266,7 @@ struct Router {
         return reachable < required ? .noQuorum(reachable: reachable, required: required) : nil
     }
 
-    /// The violated invariants at the end of a turn.
+    /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants(in view: some RoutingView) -> [String] {
         ids { _ in true }.compactMap { id in
             switch operations[ID(id)]?.stage {

@@ -11,7 +11,8 @@ final class SharedListings: Sendable {
     private struct ListingQueue {
         /// The number of listings that are running or waiting.
         var listings: Int = 0
-        /// Delays the next listing until this task finishes or is cancelled.
+        /// A timer task that delays the next listing. The listing starts when the task finishes, or is cancelled
+        /// because the previous listing has finished.
         var gate: Task<Void, Never>?
         var waiters: [Waiter] = []
     }
@@ -60,14 +61,14 @@ final class SharedListings: Sendable {
                 queue.waiters.append(waiter)
                 return (true, nil)
             }
-            // The only error is the cancellation that opens the gate.
+            // The sleep can only fail by cancellation, which means that the next listing may start.
             if queue.listings > 0 { queue.gate = Task { try? await Task.sleep(for: maximumWait) } }
             queue.listings += 1
             return (false, queue.gate)
         }
     }
 
-    /// Records that a listing has finished, and returns the gate of the next listing.
+    /// Records that a listing has finished, and returns the timer that delays the next listing, if any.
     private func leave(_ request: ListRequest) -> Task<Void, Never>? {
         queues.locked { queues in
             guard var queue = queues[request] else { return nil }

@@ -17,7 +17,7 @@ public struct WritePath: Hashable, Sendable {
         }
     }
 
-    /// When a write quorum had the write, in milliseconds after the write arrived.
+    /// When the write was committed (stored by a write quorum), in milliseconds after the write arrived.
     public var chosen: Double
     public var members: [Member]
 

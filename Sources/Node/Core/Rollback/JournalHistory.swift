@@ -1,11 +1,12 @@
 import KVProtocols
 import KVPeers
 
-/// The most recent node starts on a data directory, which show whether a journal position is part of the directory's
-/// history.
+/// The most recent starts of a node on its data directory. They show whether a journal mark, which is a journal
+/// position that a peer remembers for this node, is part of the directory's history. If it is not, the directory was
+/// rolled back.
 ///
-/// The current position alone is not enough: each start writes to the journal, so a restored copy eventually passes any
-/// position that a peer remembers.
+/// Comparing with the current position is not enough: each start writes to the journal, so a restored copy eventually
+/// passes any position that a peer remembers.
 struct JournalHistory: Codable, Equatable {
     private struct Start: Codable, Equatable {
         var boot: UInt64
@@ -15,9 +16,9 @@ struct JournalHistory: Codable, Equatable {
 
     static let maximumStarts = 64
 
-    /// The starts, oldest first. Starts below cluster level 8 are not recorded.
+    /// The starts, oldest first. Starts below cluster version 8 are not recorded.
     private var starts: [Start] = []
-    /// A mark that a peer remembered and this directory does not contain.
+    /// The evidence of a rollback, if any: a mark that a peer remembered but that this directory does not contain.
     var lost: JournalMark?
 
     /// Records a start of the node.

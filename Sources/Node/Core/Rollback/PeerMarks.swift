@@ -4,7 +4,8 @@ import KVStorage
 import KVPeers
 import Logging
 
-/// Remembers the journal position that each peer announced last: one mark for each node in the cluster map.
+/// Stores the journal position (mark) that each peer announced last, so that `RollbackGuard` can detect a rollback of
+/// the peer's data directory. There is one mark for each node in the cluster map.
 struct PeerMarks {
     static let name = "peer_marks"
     private static let saveInterval: UInt64 = 2_000
@@ -35,7 +36,7 @@ struct PeerMarks {
 }
 
 extension CoreContext {
-    /// Stages a value of the node's metadata as JSON.
+    /// Stages a value for the journal as a node metadata entry, encoded as JSON.
     func save(_ value: some Encodable, as name: String) {
         do {
             storage.saveNodeMetadata(name, try Array(JSONEncoder.sorting.encode(value)))

@@ -5,9 +5,9 @@ import Logging
 
 /// Detects, without a controller, that this node's data directory was restored from an older copy.
 ///
-/// Nodes announce their journal positions to each other. On each new link, the peer sends the position that it
-/// remembers for this node, and this node looks for that position in its own history. If the position is missing, the
-/// node stops voting until the controller has assigned it a new ID or incarnation.
+/// Nodes announce their journal positions (marks) to each other. On each new link, the peer sends the mark that it
+/// remembers for this node, and this node looks for that mark in its own history. If the mark is missing, the node
+/// stops voting until the controller has assigned it a new ID or incarnation.
 final class RollbackGuard {
     static let historyName = "journal_history"
     /// The minimum time between two announcements to a peer, in milliseconds.
@@ -20,7 +20,7 @@ final class RollbackGuard {
     private var history: JournalHistory
     private var marks: PeerMarks
     private var gate: StartGate
-    /// The journal position at which this start was saved.
+    /// The journal position at which the history was saved with the current start of the node.
     private var startPosition: UInt64?
     /// The position of the last journal entry other than a save of the peers' marks. If those saves were announced,
     /// each would cause another save on every peer, and an idle cluster would never stop writing.
@@ -117,8 +117,8 @@ final class RollbackGuard {
         startPosition = context.storage.appended
     }
 
-    /// Records and logs that this node was rolled back. The finding is saved even if the data directory is a copy from
-    /// before level 8: the peer's message proves that the level was raised.
+    /// Records and logs that this node was rolled back. The evidence is saved even if the data directory is a copy from
+    /// before cluster version 8, because the peer's message proves that the cluster has reached that version.
     private func reject(lost mark: JournalMark, witness: NodeID) {
         history.lost = mark
         cluster.note(lost: mark)

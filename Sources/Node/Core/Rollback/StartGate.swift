@@ -1,17 +1,18 @@
 import KVProtocols
 
-/// Keeps a restarted node from voting until its peers have had a chance to reveal a rollback. Times are in
-/// milliseconds.
+/// Keeps a restarted node from voting until its peers have had a chance to reveal that its data directory was rolled
+/// back. A peer confirms the start by sending a journal position that is part of this node's history, or by remembering
+/// none: see `RollbackGuard`. Times are in milliseconds.
 struct StartGate {
     /// How long to wait for the remaining peers. Running peers connect within a few round trips.
     static let wait: UInt64 = 250
-    /// The wait for the system partition. No client request depends on that partition, so it can also wait for peers
-    /// that are still starting.
+    /// Like `wait`, for votes in the system partition. No client request depends on that partition, so it can also wait
+    /// for peers that are still starting.
     static let systemWait: UInt64 = 3_000
 
     private let startedAt: UInt64
-    /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below level 8
-    /// peers keep no marks.
+    /// Whether the node need not be checked: a node that starts without a map has cast no votes, and below cluster
+    /// version 8 peers do not remember journal positions.
     private let isExempt: Bool
     private let siblings: Set<NodeID>
     private var pending: Set<NodeID>
@@ -21,8 +22,8 @@ struct StartGate {
 
     /// - Parameters:
     ///   - peers: the peers in the stored map; `nil` if the node need not be checked.
-    ///   - siblings: peers on the same machine. They respond even without a network, and are restored along with this
-    ///     node.
+    ///   - siblings: the peers on the same machine. Their confirmations do not start the wait for the other peers,
+    ///     because they respond even without a network, and are restored along with this node.
     init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
         startedAt = now
         isExempt = peers == nil
@@ -36,13 +37,13 @@ struct StartGate {
         if !siblings.contains(peer) { firstAcceptedAt = firstAcceptedAt ?? now }
     }
 
-    /// Records that the controller has checked the journal position.
+    /// Records that the controller has checked and accepted the node's journal position.
     mutating func welcome() { isWelcome = true }
 
     func isAccepted(by peer: NodeID) -> Bool { accepted.contains(peer) }
 
-    /// Whether the node may start elections. This needs its own check, because the node can win an election alone if a
-    /// quorum is a single replica.
+    /// Whether the node may start elections. `allowsVotes` is not enough, because the node can win an election without
+    /// any peer if a quorum is a single replica.
     func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
 
     /// Whether the node may vote in the system partition. This condition applies in addition to `allowsVotes`.

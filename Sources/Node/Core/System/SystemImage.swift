@@ -4,8 +4,9 @@ import KVStorage
 
 /// The content of the system partition, and its format in the node's metadata.
 ///
-/// A metadata value holds at most 1 MiB, so each record is stored in parts, under two alternating sets of names. The
-/// head lists the current sets and is journaled last, so a crash leaves the old record or the new one.
+/// A metadata value holds at most 1 MiB, so each record is stored in parts. Successive versions of a record alternate
+/// between two sets of metadata names. The header lists the current set of each record and is journaled last, so a
+/// crash leaves either the old record or the new one.
 struct SystemImage {
     private struct Entry: Codable {
         var number: Int
@@ -35,7 +36,8 @@ struct SystemImage {
     init() {}
 
     /// Loads the image from the node's metadata.
-    /// - Parameter isExpected: whether the node's map has a system partition. A missing head then means lost promises.
+    /// - Parameter isExpected: whether the node's map has a system partition. A missing header is then corruption,
+    ///   because the replica's promises have been lost.
     /// - Throws: `.damaged`, and the backend's errors.
     init(from storage: NodeStorage, isExpected: Bool) throws(StorageError) {
         guard let bytes = try storage.node(Self.headName) else {

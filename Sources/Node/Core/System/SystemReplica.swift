@@ -3,8 +3,8 @@ import KVReplication
 import KVStorage
 import KVPeers
 
-/// Runs the state machine of the system partition. It bypasses the limits for clients and the disk reserve, because an
-/// overloaded or full cluster needs its controller most.
+/// Runs the state machine of the system partition, which stores the embedded controller's state. It bypasses the limits
+/// for clients and the disk reserve, because an overloaded or full cluster needs its controller most.
 final class SystemReplica {
     let board: SystemStatusBoard
     private(set) var machine: PartitionMachine
@@ -20,11 +20,12 @@ final class SystemReplica {
     private var hasStatusChanged = false
     private var status = SystemStatus()
     private var publishedAt: UInt64 = 0
-    /// The node that sent the last heartbeat response. Nodes outside the system partition have no other way to know its
-    /// leader.
+    /// The node whose controller sent the last heartbeat response, and the time at which this entry expires. A node
+    /// without a replica of the system partition has no other way to know that partition's leader.
     private var responder: (node: NodeID, until: UInt64)?
 
-    /// - Parameter onChange: called when the controller should get a heartbeat soon.
+    /// - Parameter onChange: called after a change of the leader or of its status, so that the next heartbeat is sent
+    ///   early.
     init(
         _ image: SystemImage, board: SystemStatusBoard, context: CoreContext, cluster: ClusterState, peers: Peers,
         onChange: @escaping () -> Void
@@ -41,8 +42,8 @@ final class SystemReplica {
         if let map = cluster.map { install(map) }
     }
 
-    /// Whether this replica may vote. Unlike other partitions, the system partition stops at a recovery's fence, so
-    /// that the old controller commits nothing more.
+    /// Whether this replica may vote. Unlike other partitions, the system partition stops voting once a cluster
+    /// recovery has fenced its epoch, so that the old controller commits nothing more.
     private var mayVote: Bool {
         context.storage.failure == nil && cluster.refusal == nil && machine.state.membership.epoch >= cluster.fence
     }
@@ -82,7 +83,8 @@ final class SystemReplica {
         machine = Self.makeMachine(turn.store, context, cluster)
     }
 
-    /// Handles an input that all partitions receive.
+    /// Handles an input that `Replicas.stepAll` has passed to all other partitions, if the input applies to this one
+    /// too.
     func observe(_ input: Input) {
         switch input {
         case .peerLost, .peerBack, .leaving, .fence, .resign: step(input)

@@ -1,19 +1,20 @@
 import KVProtocols
 import KVReplication
 
-/// The controller's requests that have no response yet. The controller sends one at a time. Times are in milliseconds.
+/// The embedded controller's pending reads and writes of the system partition. The controller sends one request at a
+/// time. Times are in milliseconds.
 struct SystemRequests {
     private struct Pending {
         let id: UInt64
         let request: SystemRequest
         let begunAt: UInt64
-        /// When to submit the request to the state machine; `nil` while the state machine has it.
+        /// When to submit the request to the state machine; `nil` while the state machine is processing the request.
         var dueAt: UInt64?
         let completion: (SystemResponse) -> Void
     }
 
     static let timeout: UInt64 = 4_000
-    /// How long a request waits for an election, which follows every membership change.
+    /// How long a request is retried while an election is in progress. An election follows every membership change.
     private static let electionTimeout: UInt64 = 500
 
     private var pending: [Pending] = []
@@ -26,7 +27,7 @@ struct SystemRequests {
         pending.append(Pending(id: lastID, request: request, begunAt: now, dueAt: now, completion: completion))
     }
 
-    /// Returns the state machine inputs that start due operations and cancel overdue ones.
+    /// Returns the state machine inputs that start the requests that are ready, and cancel those that have timed out.
     mutating func takeInputs(leadingBallot: Ballot?, now: UInt64) -> [Input] {
         var inputs: [Input] = []
         for (index, entry) in pending.enumerated().reversed() {

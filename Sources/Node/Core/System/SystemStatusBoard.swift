@@ -5,8 +5,8 @@ import Synchronization
 
 /// Shares the status of the system partition with other threads.
 final class SystemStatusBoard: Sendable {
-    /// How many milliseconds a published status stays valid. After this long without an update, the event loop is
-    /// blocked and another node is being elected.
+    /// How many milliseconds a published leadership stays valid. If the status has not been updated for this long, the
+    /// event loop is presumably blocked, and the other nodes are electing a new leader.
     private static let lifetime: UInt64 = 1_000
 
     private let clock: NodeClock

@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Limits the polls of detached watchers. Each leader has its own queue, so that a hung leader does not delay polls to
-/// other leaders.
+/// Limits the concurrent catch-up polls. A watcher sends such polls to the leaders while it is detached from its shared
+/// `WatchFeed`, because it is new or has fallen behind. Each leader has its own queue, so that a hung leader does not
+/// delay polls to other leaders.
 struct CatchUpQueue {
     private struct LeaderQueue {
         var waiting = UniqueQueue()

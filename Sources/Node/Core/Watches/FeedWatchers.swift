@@ -1,7 +1,8 @@
 import KVProtocols
 import KVReplication
 
-/// The watchers of one feed, indexed so that a change costs nothing for the watchers that it does not match.
+/// The watchers that share one `WatchFeed`. They are grouped by the key or prefix that they watch (their scope), so
+/// that a change costs nothing for the watchers that it does not match.
 final class FeedWatchers {
     private final class Group {
         var watchers: [Watcher] = []
@@ -12,7 +13,7 @@ final class FeedWatchers {
     private var groups: [WatchScope: Group] = [:]
     /// Each watcher's index in its group.
     private var indexByWatcher: [Int: Int] = [:]
-    /// The number of watched prefixes of each length.
+    /// The number of watched prefixes, by prefix length.
     private var lengths: [Int: Int] = [:]
 
     init(_ feed: WatchFeed) { self.feed = feed }
@@ -47,7 +48,7 @@ final class FeedWatchers {
         lengths[scope.prefix.count] = count == 0 ? nil : count
     }
 
-    /// Calls `body` once for each scope that has changes.
+    /// Calls `body` once for each scope that matches some of the changes, with those changes and the scope's watchers.
     func distribute(_ changes: [ChosenChange], _ body: ([ChosenChange], [Watcher]) -> Void) {
         var found: [Group] = []
         func match(_ change: ChosenChange, _ prefix: [UInt8], isKey: Bool) {

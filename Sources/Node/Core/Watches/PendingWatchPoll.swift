@@ -7,12 +7,12 @@ final class PendingWatchPoll {
     /// Once a response reaches these limits, it takes no changes from further partitions.
     private static let maximumChanges: Int = 1_000
     private static let maximumBytes: Int = 1 << 20
-    /// How long to gather changes into one response for a feed that polls again immediately. Lock waiters watch without
-    /// values and get the shorter interval, because any delay slows a lock handover.
+    /// How long to gather changes into one response, because the polling node sends its next poll immediately. Clients
+    /// that wait for a lock watch without values and get the shorter interval, because any delay slows a lock handover.
     private var gatherMilliseconds: UInt64 { values ? 5 : 1 }
 
-    /// The positions up to which changes have been examined. They also advance past changes that do not match the
-    /// prefix.
+    /// The watched partitions, each with the position up to which its changes have been examined. A position also
+    /// advances past changes that do not match the prefix.
     private var partitions: [WatchedPartition]
     private let indexByPartition: [PartitionID: Int]
     private let prefix: [UInt8]
@@ -60,7 +60,10 @@ final class PendingWatchPoll {
 
     func fail() { completion.take()?(nil) }
 
-    /// Collects new changes, and responds if a response is due.
+    /// Collects new changes, and responds if the response is complete or the deadline has passed.
+    /// - Parameters:
+    ///   - changed: the partitions that have new changes, each with a cached lookup that all polls share.
+    ///   - retries: whether to examine the partitions in `unfinished` again.
     func update(changed: inout [PartitionChanges], retries: Bool, now: UInt64, _ lookup: WatchPollQueue.ChangeLookup) {
         guard !isFinished else { return }
         if isNew {
@@ -92,7 +95,8 @@ final class PendingWatchPoll {
         if partitionChanges.cached?.after != version {
             partitionChanges.cached = (version, lookup(partitionChanges.partition, version, [], Self.maximumChanges))
         }
-        // The leader may still have this prefix's changes even if it has dropped those of other keys.
+        // The shared lookup covers all keys. If it did not return all changes, look up this prefix alone: the leader
+        // may still have this prefix's changes even if it has dropped those of other keys.
         guard case .reported(let changes, let upTo)? = partitionChanges.cached?.changes,
             changes.count < Self.maximumChanges
         else {

@@ -1,6 +1,7 @@
-/// The partitions for which a feed cannot reach a leader.
+/// Tracks the partitions whose changes a `WatchFeed` is not receiving because it cannot reach a leader, and since when.
 struct UnfollowedPartitions {
-    /// Longer than a failover, which should not interrupt a stream.
+    /// How long a partition may be without a reachable leader before `overdue` reports it. This is longer than a
+    /// failover, which should not interrupt a watch.
     static let timeoutMilliseconds: UInt64 = 3_000
 
     private var since: [Int: UInt64] = [:]

@@ -12,7 +12,7 @@ struct UniqueQueue {
     mutating func popFirst() -> Int? {
         guard let id = order.popFirst() else { return nil }
         members.remove(id)
-        // A slice keeps the storage of its removed elements.
+        // Compact the slice, because it retains the storage of its removed elements.
         if order.startIndex > max(order.count, 1_024) { order = ArraySlice(Array(order)) }
         return id
     }

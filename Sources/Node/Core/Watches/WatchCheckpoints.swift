@@ -1,10 +1,12 @@
 import KVProtocols
 
-/// The encoded cursors that short event IDs refer to, from this node's watches and those of its peers. They are kept in
-/// memory only, because a missing checkpoint merely causes a reset.
+/// Stores watch checkpoints: encoded cursors that are too long for an event ID, which therefore refers to them by
+/// number (see `WatchIDs`). They come from this node's watches and those of its peers. They are kept in memory only,
+/// because a missing checkpoint merely makes the watch reset.
 ///
 /// The lowest byte of a checkpoint's number selects its pool: 0 for clients that may write, and otherwise a hash of the
-/// read-only token. The largest pool is evicted first, so a token that creates many checkpoints loses only its own.
+/// read-only token's name. The largest pool is evicted first, so a token that creates many checkpoints evicts only its
+/// own checkpoints.
 struct WatchCheckpoints {
     /// A pool of checkpoints. Its two generations approximate LRU eviction, because open watches save their checkpoint
     /// again every few seconds.
@@ -28,8 +30,8 @@ struct WatchCheckpoints {
     /// - Parameter maximumBytes: the limit for each pool. The limit for all pools together is twice as high.
     init(maximumBytes: Int = 32 << 20) { poolBytes = maximumBytes }
 
-    /// Returns a random checkpoint ID in the token's pool.
-    /// - Parameter reader: the name of the token, if it is read-only.
+    /// Returns a random checkpoint ID in the pool of the client's token.
+    /// - Parameter reader: the name of the client's token if it is read-only; `nil` if the client may write.
     static func newID(reader: String?) -> UInt64 {
         let pool: UInt64 = reader.map { 1 + UInt64(CRC32C.checksum(Array($0.utf8))) % 255 } ?? 0
         return UInt64.random(in: 1..<1 << 55) << 8 | pool

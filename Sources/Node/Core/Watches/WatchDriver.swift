@@ -1,7 +1,8 @@
 import KVProtocols
 import KVPeers
 
-/// Runs the `WatchHub` within the core's turns, and sends its polls.
+/// Connects the `WatchHub`, which does no I/O, to the node. In each turn of the core, it passes the watchers' events to
+/// the hub, sends the hub's polls to the leaders, and delivers changes to the watchers.
 final class WatchDriver: WatchRoutes {
     /// How long to wait for a response before the leader is considered unresponsive.
     private static let timeoutMilliseconds: UInt64 = 2_500

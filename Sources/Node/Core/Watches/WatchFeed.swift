@@ -1,12 +1,14 @@
 import KVProtocols
 import KVPeers
 
-/// Follows the changes of one scope with one poll for each leader, for any number of watchers. A feed never waits for
-/// its watchers.
+/// A stream of the changes to one key or prefix (the scope), which any number of watchers share. The feed follows each
+/// partition by long-polling its leader, with one poll for each leader. Before it follows a partition, it sends a short
+/// poll (a probe) to check that the presumed leader leads the partition. A feed never waits for its watchers.
 final class WatchFeed {
     /// How long a leader holds a poll while there are no changes.
     private static let waitMilliseconds: UInt32 = 2_000
-    /// The shorter wait, used when an empty response is also informative.
+    /// A shorter wait, for polls whose response is needed soon even if it is empty: probes, and polls while the feed is
+    /// catching up or may end soon.
     private static let shortWaitMilliseconds: UInt32 = 50
 
     /// The ID of the watcher for which the feed was created.
@@ -14,11 +16,11 @@ final class WatchFeed {
     let scope: WatchScope
     let ids = SharedWatchIDs()
     private(set) var cursor: WatchCursor
-    /// The leader of each partition that is being followed.
+    /// The leader of each partition that the feed follows.
     private(set) var leaders: [Int: NodeID] = [:]
     private(set) var unfollowed = UnfollowedPartitions()
     private let partitions: Range<Int>
-    /// The partitions that are neither followed nor being probed.
+    /// The partitions that need a probe: the feed does not follow them, and no probe is in flight.
     private var unprobed: [Int]
     /// The leaders that need a new poll.
     private var due: Set<NodeID> = []
@@ -39,7 +41,8 @@ final class WatchFeed {
 
     var followsAll: Bool { leaders.count == partitions.count }
 
-    /// Whether changes in the given partitions arrive as they are committed. The range is either one partition or all.
+    /// Whether the feed receives the changes in the given partitions as they are committed. The range must be a single
+    /// partition, or all of the feed's partitions.
     func isCurrent(in some: Range<Int>) -> Bool {
         guard some.count == 1 else { return followsAll && backlogged.isEmpty }
         return leaders[some.lowerBound].map { !backlogged.contains($0) } ?? false
@@ -74,9 +77,11 @@ final class WatchFeed {
         return generation != generations[poll.node]
     }
 
-    /// Applies a leader's response. Returns whether the feed has become current in a partition.
+    /// Applies a leader's response. Returns whether the feed may have caught up in a partition: a probe has succeeded,
+    /// or a leader with a backlog has responded.
     func advance(by response: WatchPoll.Response, to poll: WatchPoll) -> Bool {
-        // An unchanged cursor keeps its storage, which makes it cheap to compare.
+        // Assign only changed versions. An unchanged cursor then keeps its copy-on-write storage, which makes it cheap
+        // to compare.
         for (index, version) in response.reached where cursor.versions[index] != version {
             cursor.versions[index] = version
         }

@@ -2,20 +2,23 @@ import KVProtocols
 import KVReplication
 import KVPeers
 
-/// A node's watchers and the feeds that they share. It has no I/O and no clock: each turn returns the polls to send and
+/// A node's watchers, and the feeds that they share. A feed (`WatchFeed`) polls the partitions' leaders for the changes
+/// to one key or prefix, which is its scope. The hub has no I/O and no clock: each turn returns the polls to send and
 /// the deliveries to make.
 final class WatchHub {
     struct Limits {
-        /// Up to this many scopes have a feed of their own.
+        /// The maximum number of feeds that match their watchers' scope exactly. Further watchers share feeds with a
+        /// wider scope.
         var exactFeeds: Int = 128
-        /// A watcher with this many bytes in its queue detaches from its feed.
+        /// The size of a watcher's queue at which the watcher detaches from its feed. It then catches up with its own
+        /// polls.
         var queueBytes: Int = 4 << 20
-        /// Beyond this many bytes in all queues, only watchers that are idle get further changes.
+        /// The size of all queues together beyond which only idle watchers get further changes.
         var totalBytes: Int = 64 << 20
         /// The maximum number of concurrent polls by detached watchers to one leader.
         var catchUps: Int = 16
-        /// The most watchers that one turn processes. Watchers can share the core's event loop, where a long fan-out
-        /// would delay requests and heartbeats.
+        /// The maximum number of watchers that one turn processes. Watchers can share the core's event loop, where a
+        /// long fan-out would delay requests and heartbeats.
         var watchersPerTurn: Int = 64
     }
 
@@ -25,11 +28,13 @@ final class WatchHub {
         var deliveries: [(watcher: Int, delivery: Watcher.Delivery?)] = []
     }
 
-    /// The retry interval.
+    /// The interval between ticks, at which failed polls are retried and heartbeats are sent.
     private static let tickMilliseconds: UInt64 = 50
-    /// The number of ticks in a second, over which the watchers' heartbeats are spread.
+    /// The number of ticks in a second. Each watcher is assigned one of them (its phase), which spreads the heartbeats
+    /// over the second.
     private static let phases: Int = 20
-    /// A new watcher gets no heartbeat for this long, so that its stream normally begins with the reset.
+    /// A new watcher gets no heartbeat for this long, so that its first report is normally the initial reset
+    /// (`WatchReport.isReset`).
     private static let startMilliseconds: UInt64 = 500
 
     let memory = ChangeBatch.Memory()
@@ -51,7 +56,7 @@ final class WatchHub {
     init(limits: Limits = Limits()) { self.limits = limits }
 
     var feedCount: Int { feeds.count }
-    /// Whether another turn is due without a tick or a response.
+    /// Whether watchers are still pending, so that another turn is needed without waiting for a tick or a response.
     var hasBacklog: Bool { !pending.isEmpty }
 
     /// Adds a watcher, and creates a feed for it if needed.
@@ -60,7 +65,8 @@ final class WatchHub {
         let shared: WatchScope =
             feeds[scope] != nil ? scope : scope.feed(among: feeds.keys, exactFeeds: limits.exactFeeds)
         if feeds[shared] == nil {
-            // The leaders may not have the older changes of a wider scope.
+            // A feed with a wider scope starts at the present, because the leaders may no longer have that scope's
+            // older changes.
             let cursor: WatchCursor =
                 shared == scope ? start : WatchCursor(cluster: start.cluster, partitions: start.versions.count)
             let feed = WatchFeed(id: id, scope: shared, from: cursor)

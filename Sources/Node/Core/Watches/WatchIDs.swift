@@ -2,7 +2,7 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Encodes the positions of one watch so that they fit in an HTTP header.
+/// Encodes the positions of one watch as event IDs, which are short enough to fit in an HTTP header.
 package struct WatchIDs: Sendable {
     /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cost` is the length of the full
     /// cursor, as a measure of the encoding work.
@@ -12,14 +12,15 @@ package struct WatchIDs: Sendable {
     private let reader: String?
     private var own = CursorEncoder()
 
-    /// - Parameter reader: the name of the token, if it is read-only.
+    /// - Parameter reader: the name of the client's token if it is read-only; `nil` if the client may write.
     package init(node: any NodeService, reader: String?) {
         self.node = node
         self.reader = reader
     }
 
-    /// Encodes the position after a report. It must also be called every few seconds while the cursor is unchanged.
-    /// O(partitions) for the first watcher that reaches a position, and O(1) for the other watchers of its feed.
+    /// Encodes the position after a report. Also call this method every few seconds while the cursor is unchanged, so
+    /// that the checkpoint that the ID refers to is saved again. O(partitions) for the first watcher that reaches a
+    /// position, and O(1) for the other watchers of its feed.
     package mutating func encode(positionAfter report: WatchReport) -> ID {
         guard let shared = report.ids else { return own.encode(report.cursor, reader: reader, on: node) }
         own = CursorEncoder()
@@ -29,7 +30,8 @@ package struct WatchIDs: Sendable {
     }
 }
 
-/// The encoders of one feed. Each read-only token has its own encoder, because it has its own pool of checkpoints.
+/// The cursor encoders that the watchers of one feed share. Each read-only token has its own encoder, because each such
+/// token has its own pool of checkpoints.
 final class SharedWatchIDs: Sendable {
     fileprivate let encoders = Mutex<[String?: CursorEncoder]>([:])
 }
@@ -37,7 +39,7 @@ final class SharedWatchIDs: Sendable {
 /// Encodes cursors, which grow with the number of partitions. A cursor that is too long is saved on a few nodes as a
 /// checkpoint, and the following IDs hold only the checkpoint's number and the partitions that have changed since.
 private struct CursorEncoder: Sendable {
-    /// The longest encoded cursor: 3 KiB in base64.
+    /// The maximum length of an encoded cursor, which is 3 KiB in base64.
     private static let maximumBytes = 2_304
     /// How often the checkpoint is saved again. This keeps it from being evicted, and restores it on peers that have
     /// restarted.
@@ -60,7 +62,8 @@ private struct CursorEncoder: Sendable {
 
     private mutating func shorten(_ cursor: WatchCursor, reader: String?) -> [UInt8] {
         let short: [UInt8] = cursor.bytes(since: checkpoint)
-        // Another watcher's later checkpoint would fill in the partitions that this cursor has not started.
+        // The checkpoint may come from another watcher that is further ahead. It is unusable if it would supply
+        // versions for partitions in which this cursor has no position yet.
         let isExact: Bool = checkpoint.map { cursor.completed(from: $0.cursor) == cursor } ?? true
         if isExact, short.count <= Self.maximumBytes { return short }
         checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
@@ -76,6 +79,6 @@ private struct CursorEncoder: Sendable {
 }
 
 extension ClusterLevel {
-    /// The first level at which nodes exchange watch checkpoints and change logs.
+    /// The first cluster version at which nodes exchange watch checkpoints and change logs.
     static let watchContinuity = 8
 }
