@@ -39,8 +39,8 @@ package enum Wording {
         return ranges
     }
 
-    /// A label that identifies the partitions of a restore in the audit trail. It fits the 32 characters that a node
-    /// accepts.
+    /// A label that identifies the partitions of a restore in the audit trail. A node accepts at most 32 characters, so
+    /// a longer list is truncated and ends in a checksum.
     package static func label(ofPartitions numbers: [Int]) -> String {
         let text: String = ranges(numbers, separator: ",")
         return text.count <= 32 ? text : "\(text.prefix(23))~\(String(CRC32C.checksum(Array(text.utf8)), radix: 16))"

@@ -21,7 +21,7 @@ struct ClusterEndpoints {
                 "\(origin) is running but cannot reach the controller, so this status came through a peer. Check the "
                 + "link from \(origin) to \(health.active ?? "the controller")"
             health.notes = [note] + (health.notes ?? [])
-            // Omit the steps for `origin`, because they assume that it is down.
+            // Omit the advice about `origin`, because that advice assumes that the node is down.
             let advice: [AdviceDocument] = (health.advice ?? []).filter { !$0.nodes.contains(origin) }
             health.advice = advice.isEmpty ? nil : advice
         }
@@ -118,8 +118,8 @@ struct ClusterEndpoints {
         return try JSON.response(await service.plan(for: Self.policy(wanted)))
     }
 
-    /// Rejects unknown and repeated fields, which `Decodable` skips. The read-only fields of `GET /policy` are allowed,
-    /// so that a client can edit that document and send it back.
+    /// Rejects unknown and repeated fields, which `Decodable` would ignore. The read-only fields of `GET /policy` are
+    /// allowed, so that a client can edit that document and send it back.
     private static func checkPolicyFields(_ json: inout JSONScanner) throws(JSONError) {
         try json.object { (name, json) throws(JSONError) in
             switch name {

@@ -9,11 +9,11 @@ package final class ControllerDirectory: Sendable {
     /// hung.
     static let takeoverTimeout = Duration.seconds(4)
     /// The maximum number of additional addresses that one search tries, which limits the search in a large cluster.
-    /// Redirects spread the address once any node has found the controller.
+    /// Once any node has found the controller, its redirects pass the address on to the other nodes.
     private static let sampleSize = 8
     /// How long the controller must be missing before a search includes the configured nodes that are not in the map.
-    /// Such nodes were either removed, and must not take over in an ordinary failover, or have replaced all nodes in
-    /// the map.
+    /// Such a node may have been removed, and must then not take over in an ordinary failover. But it must be tried
+    /// eventually, because such nodes may have replaced all nodes in the map.
     private static let unlistedNodeDelay = Duration.seconds(10)
     private static let maximumClaimants = 16
 
@@ -22,12 +22,12 @@ package final class ControllerDirectory: Sendable {
         var leader: String?
         /// The address of a new leader or of the last process that handled a heartbeat, whichever is more recent.
         var latest: String?
-        /// The address of the last joined node that sent a heartbeat here. A wiped node has no other way to learn that
-        /// address.
+        /// The address of the last node that joined by invitation and has sent a heartbeat here. Such a node is not in
+        /// the configuration, so a wiped node has no other way to learn its address.
         var sender: String?
         var member: (address: String, at: ContinuousClock.Instant)?
-        /// Unknown nodes that claim to run the controller: for each name, the start date of its newest certificate, and
-        /// the time of its last heartbeat.
+        /// The unverified nodes that claim to run the controller: for each name, the start date of its newest
+        /// certificate, and the time of its last heartbeat.
         var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var named: String?
@@ -43,9 +43,11 @@ package final class ControllerDirectory: Sendable {
     private let heartbeat: Duration
     private let state = Mutex(State())
 
+    /// Creates a directory from the configuration.
     /// - Parameters:
-    ///   - configured: the control ports in the configuration. The node that owns the first port creates a new cluster.
-    ///   - names: the control port of each node in the configuration file.
+    ///   - configured: the control addresses in the configuration. The node with the first address creates a new
+    ///     cluster.
+    ///   - names: the control address of each node in the configuration file, by node name.
     package init(
         own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
     ) {
@@ -88,7 +90,8 @@ package final class ControllerDirectory: Sendable {
         return likely.union(others.subtracting(outsiders).shuffled().prefix(Self.sampleSize))
     }
 
-    /// The configured addresses that must not be tried yet.
+    /// The addresses of the configured nodes that are not in the map, as long as they must not be tried. See
+    /// `unlistedNodeDelay`.
     private func outsiders(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
         guard let map, state.locked({ now < $0.lastContact + heartbeat + Self.unlistedNodeDelay }) else { return [] }
         let unlisted: [String] = names.filter { map.node(named: $0.key) == nil && $0.value != own }.map(\.value)
@@ -99,7 +102,8 @@ package final class ControllerDirectory: Sendable {
     var expectsController: Bool { state.locked { .now < $0.lastContact + heartbeat + Self.takeoverTimeout } }
 
     package func note(_ reply: HeartbeatReply, from address: String) {
-        // The separate controller must be forgotten as soon as the map shows that it has retired.
+        // Do not cache the separate controller's address, because it must no longer be used as soon as the map shows
+        // that this controller has retired.
         let isSeparate = address == separate && status.map?.system == nil
         state.locked { state in
             (state.latest, state.isSearching) = (isSeparate ? nil : address, false)
@@ -118,7 +122,8 @@ package final class ControllerDirectory: Sendable {
 
     /// Records the heartbeat's sender while this node has no map. This node then takes its map and its tokens from the
     /// address that it learns here.
-    /// - Returns: whether the sender is an unverified node that claims to run the controller for the first time.
+    /// - Returns: whether the sender is an unverified node that claims to run the controller, and this is its first
+    ///   such claim.
     func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
         guard heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil else { return false }
         return state.locked { state in
@@ -134,7 +139,7 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    /// The unknown nodes that have recently claimed to run the controller, while this node has no map.
+    /// The names of the unverified nodes that have recently claimed to run the controller, while this node has no map.
     var claimants: [String] {
         state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTimeout }.keys.sorted() }
     }

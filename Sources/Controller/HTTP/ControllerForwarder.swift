@@ -51,8 +51,8 @@ struct ControllerForwarder: Sendable {
             }
             guard service.expectsController, ContinuousClock.now < deadline else {
                 if let response = try await relay(request, from: location) { return response }
-                // A local stream must close as soon as there is an address to retry, so it lasts only while the
-                // location is `.unknown`.
+                // Respond from this node's own view. A local stream must close as soon as there is a controller address
+                // to try, so the stream lasts only while the location is `.unknown`.
                 return closingStream(try await local(request), onLeaving: .unknown)
             }
             try await Task.sleep(for: Self.pollInterval)
@@ -60,8 +60,8 @@ struct ControllerForwarder: Sendable {
     }
 
     /// Responds to a client's probe locally; `nil` if the request must be handled as usual. Clients probe an address
-    /// before key operations, which must not wait for a controller. They get this node's own map and health, and the
-    /// health also shows whether the node is cut off from its peers.
+    /// before key operations, which must not wait for a controller. A probe returns this node's own map or health, and
+    /// the health also shows whether the node is cut off from its peers.
     private func probe(_ request: RequestContext, _ local: Endpoint) async throws -> Response? {
         guard request.headers.contains(where: { $0.name.canonicalName == ServerHealth.probeHeader }) else { return nil }
         switch await service.location() {
@@ -89,6 +89,7 @@ struct ControllerForwarder: Sendable {
         return Response(status: response.status, headers: response.headers, body: body)
     }
 
+    /// Sends the request to the controller at `location`.
     /// - Returns: `nil` if the request had no effect and can be sent again.
     private func forward(
         _ request: RequestContext, to location: ControllerLocation, _ mark: ForwardingMark,
@@ -115,7 +116,8 @@ struct ControllerForwarder: Sendable {
 
     /// Sends a read through a few peers, and returns the first response from a controller.
     private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
-        // A recovery plan is not relayed: it would count this node as failed, and concurrent plans block each other.
+        // A request for a recovery plan is not relayed: the plan would treat this node as failed, and concurrent plans
+        // block each other.
         guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else {
             return nil
         }

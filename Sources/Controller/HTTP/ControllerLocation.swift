@@ -7,7 +7,8 @@ package enum ControllerLocation: Equatable, Sendable {
     /// The controller is probably at this `host:port`.
     case at(String)
     case unknown
-    /// This process is a retired controller. Any of these control ports can find the active controller.
+    /// This process is a separate controller that has handed over to an embedded one. Any of these nodes' control ports
+    /// can find the active controller.
     case retired([NodeEndpoint])
 }
 

@@ -137,7 +137,9 @@ extension Problem {
 
 /// The controller's `/metrics`.
 enum ControllerMetrics {
-    /// - Parameter health: `nil` unless this is the active controller, so that the cluster is reported only once.
+    /// Builds the response in the Prometheus text format.
+    /// - Parameter health: `nil` unless this is the active controller, so that only one process reports the cluster's
+    ///   metrics.
     static func response(_ health: HealthDocument?, _ metrics: RequestMetrics) -> Response {
         var text = PrometheusText()
         text.family("kv_controller_info", "The controller and its version.", "gauge")

@@ -14,9 +14,9 @@ package protocol ControllerService: Sendable {
     var standby: StandbyController? { get }
     /// This node's name, and the control ports of peers that may be able to reach the controller when this node cannot.
     var relays: (origin: String, peers: [NodeEndpoint])? { get }
-    /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
+    /// Why the node that runs this service cannot serve requests; `nil` if it can, or if this is a separate controller.
     func readinessObstacle() async -> String?
-    /// Why a rolling restart must not continue after the node that owns this port.
+    /// Why a rolling restart must not proceed from the node that runs this service to the next node; `nil` if it may.
     var rolloutObstacle: String? { get }
     /// Allows this process to create the cluster even if `allow_bootstrap` is false. Call it only while there is no
     /// cluster ID.
@@ -63,8 +63,10 @@ package protocol ControllerService: Sendable {
 
     func drain(_ name: String) async throws
     func undrain(_ name: String) async throws
-    /// - Returns: `false` if the same request is already waiting for the node.
+    /// Requests a compaction of the node's backend.
+    /// - Returns: `false` if an earlier request is still waiting to be started by the node.
     func compact(_ name: String) async throws -> Bool
+    /// Drains the node, and then removes it from the cluster.
     /// - Parameter afterStop: whether the drained node stays a member, and serves its clients, until it stops.
     func remove(_ name: String, afterStop: Bool) async throws
     /// Transfers leadership away from the node, so that it can be stopped.

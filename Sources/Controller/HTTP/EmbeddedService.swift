@@ -18,9 +18,10 @@ package struct EmbeddedService: ControllerService {
     private let hostNotes: @Sendable () -> [String]
     private let logger: Logger
 
+    /// Creates the service for one node.
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
-    /// - Parameter hostNotes: see `Heartbeat.notes`.
+    /// - Parameter hostNotes: returns the health notes about this node's machine; see `Heartbeat.notes`.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
         own: NodeEndpoint,
@@ -83,8 +84,8 @@ package struct EmbeddedService: ControllerService {
         return active
     }
 
-    /// The controller, if it is already active. This does not queue behind a takeover, which blocks for seconds if
-    /// disks hang.
+    /// The controller, if it is already active. This call does not wait for a takeover in progress, which blocks for
+    /// seconds if disks hang.
     private func running() async -> Controller? { controller.isActive ? await controller.active() : nil }
 
     private func activeOrStandby() async -> Controller? {
@@ -214,8 +215,8 @@ package struct EmbeddedService: ControllerService {
     package func retire() async throws { _ = try await active() }
 
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
-        // A recovery here would switch the cluster to an embedded controller while its separate controller is merely
-        // down.
+        // Reject the request if the cluster has a separate controller. A recovery here would switch the cluster to an
+        // embedded controller, although the separate one may merely be down.
         guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.noControllerMessage) }
         let document: RecoveryDocument = try await controller.recover(request)
         // A wiped node must be able to join the cluster that it has recovered, or it could later create a second
@@ -231,8 +232,8 @@ package struct EmbeddedService: ControllerService {
                 "an unverified node reports an existing cluster; if it is a member, run `kv bootstrap --from NAME` against this node's control port",
                 metadata: ["name": "\(heartbeat.name)"])
         }
-        // Apply the sender's revocations. Otherwise a wiped or restored node would let a revoked admin token run a
-        // recovery.
+        // Apply the sender's token revocations. Otherwise, if this node was wiped or restored, it would let a revoked
+        // admin token run a recovery.
         if let ledger = heartbeat.tokens?.ledger {
             let status = directory.status
             let isMember: Bool = standing.permits(.participate) && heartbeat.cluster == status.map?.cluster

@@ -92,8 +92,8 @@ struct EnrollmentEndpoints {
     }
 
     /// Builds the response to a token change. A client that has revoked its own token cannot query whether the change
-    /// has reached the nodes, so in that case the response waits until it has. The wait is limited, because the
-    /// response must arrive within the client's timeout even if a node is down.
+    /// has reached the nodes, so in that case the response is delayed until the nodes have the change. The wait is
+    /// limited, because the response must arrive within the client's timeout even if a node is down.
     private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
         async throws -> Response
     {
@@ -103,7 +103,8 @@ struct EnrollmentEndpoints {
         let deadline: ContinuousClock.Instant = .now + Self.distributionTimeout
         while isRevoked, !document.lagging.isEmpty, .now < deadline {
             try await Task.sleep(for: .milliseconds(50))
-            // The change is saved and may come with a new secret, so a failover must not turn it into an error.
+            // The change is saved, and the response may carry a new secret, so a controller failover during the wait
+            // must not turn the response into an error.
             guard let current = try? await service.tokens() else { break }
             document.lagging = current.lagging
         }
@@ -116,7 +117,8 @@ struct EnrollmentEndpoints {
             .conflict, "conflict", "this cluster does not use tokens; set cluster.security_folder to enable them")
     }
 
-    /// Synchronizes the tokens of a retired controller, which still authenticates clients but sends no heartbeats.
+    /// Synchronizes the tokens of a separate controller that has handed over to an embedded one. That process still
+    /// authenticates clients, but sends no heartbeats.
     func exchange(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
         guard request.grant != .everything, request.grant.isProcess("controller") else {

@@ -12,6 +12,7 @@ struct ForwardedTarget {
     /// the intended node.
     let uri: String
 
+    /// Parses the request's query.
     /// - Parameter selectsNode: whether `node` picks the destination, instead of being an ordinary parameter.
     /// - Throws: 400 for invalid escapes, and for a path that is not UTF-8.
     init(_ request: RequestContext, selectsNode: Bool = true) throws(Problem) {
@@ -37,7 +38,7 @@ struct ForwardedTarget {
             kept.append(pair)
         }
         guard let path = percentDecoded(request.path.utf8) else { throw ForwardedTarget.badEscape }
-        // The HTTP client that forwards the request would treat such a path as empty.
+        // Reject a path that is not UTF-8, because the HTTP client that forwards the request would treat it as empty.
         guard String(validating: path, as: UTF8.self) != nil else {
             throw Problem.badRequest("bad_key", KeyError.notUTF8.description)
         }

@@ -17,20 +17,21 @@ struct SpaceEstimator {
 
     /// How long a node's report can lag, or a flush can take to free space, in milliseconds.
     private static let reportLagMilliseconds: Int = 3_000
-    /// How long raised estimates last. They expire because the lack of space may have had another cause.
+    /// How long raised estimates last. They expire because a move may have run out of space for a reason other than a
+    /// low estimate.
     private static let estimateLifetimeMilliseconds: Int = 3_600_000
     private static let maximumSize: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
-    /// The new replicas that their nodes' reports may not include yet. `available` is the node's free space before the
-    /// replica arrived, in bytes.
+    /// The replicas that have just arrived on a node, and that the node's reports may not include yet. `available` is
+    /// the node's free space before the replica arrived, in bytes.
     private var arrivals: [(partition: Int, node: NodeID, available: UInt64, at: Int)] = []
-    /// The raised size estimates, by partition. They are multiples of the average, so that an estimate shrinks when
-    /// keys are deleted.
+    /// The raised size estimates, by partition. They are multiples of the average partition size, so that an estimate
+    /// shrinks when keys are deleted.
     private var sizeFactors: [Int: Double] = [:]
     private var raisedAt: Int = 0
 
-    /// See `MovePlanner.Input.outOfSpace`.
+    /// The new members that have run out of space during a move, by partition. See `MovePlanner.Input.outOfSpace`.
     var outOfSpace: [Int: Set<NodeID>] { moves.compactMapValues(\.outOfSpace) }
 
     /// Updates the tracked moves and the estimates from the nodes' reports. Call it before each plan.
@@ -43,7 +44,7 @@ struct SpaceEstimator {
         moves = moves.filter { partitions[$0.key].epoch == $0.value.epoch }
         for index in partitions.indices where partitions[index].isJoint {
             var move: Move = moves[index] ?? Move(epoch: partitions[index].epoch)
-            // After a restart or a recovery, the controller knows the move before it has the nodes' reports.
+            // After a restart or a recovery, the controller has the move in its map before it has the nodes' reports.
             for node in partitions[index].newcomers where move.available[node] == nil {
                 move.available[node] = view.reports[node]?.bytesForMoves
             }
@@ -56,7 +57,8 @@ struct SpaceEstimator {
             }
             let since: Int = move.exhaustedAt ?? view.now
             moves[index]?.exhaustedAt = exhausted.isEmpty ? nil : since
-            // Do not wait if the member's disk is full, because the planner would finish the move without that member.
+            // Wait for the report lag, unless the member's disk is full: the planner would then finish the move without
+            // that member.
             guard let node = exhausted.min(),
                 view.now - since >= Self.reportLagMilliseconds || view.reports[node]?.isFull == true
             else { continue }
@@ -110,8 +112,8 @@ struct SpaceEstimator {
         }
     }
 
-    /// Rounds down to the six most significant bits, because every change of the planner's input makes the planner run
-    /// again.
+    /// Rounds down to the six most significant bits, so that small fluctuations do not change the planner's input.
+    /// Every change of its input makes the planner run again.
     private static func rounded(_ bytes: UInt64) -> UInt64 {
         let shift: Int = max(0, bytes.bitWidth - bytes.leadingZeroBitCount - 6)
         return (bytes >> shift) << shift

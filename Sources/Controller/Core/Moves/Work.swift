@@ -21,12 +21,13 @@ struct Work: Hashable, Sendable, Codable {
     let begunAt: Int
     /// The start time by this process's monotonic clock.
     var startedAt: Int
-    /// The number of partitions at the start. For rebalancing, the number that have started to move.
+    /// The number of partitions that the node held when the task started. For rebalancing, the number of partitions
+    /// that have started to move.
     var partitions: Int
     /// The number of keys that completed moves have copied, as far as leaders have reported them.
     var keys: UInt64 = 0
     var bytes: UInt64 = 0
-    /// When the next progress report is due.
+    /// The time of the next progress report, by this process's monotonic clock.
     var tellAt: Int
     /// The interval between progress reports, in milliseconds. It doubles each time, so that long tasks don't fill the
     /// event log.
@@ -60,7 +61,7 @@ struct Work: Hashable, Sendable, Codable {
     }
 }
 
-/// The speed at which leaders copy moving partitions, from their heartbeats.
+/// Measures the speed at which leaders copy moving partitions, from the progress in their heartbeats.
 struct MoveSpeed {
     struct Entry: Hashable {
         var epoch: UInt64
@@ -76,21 +77,22 @@ struct MoveSpeed {
 
     mutating func heard(_ leading: Heartbeat.Leading, now: Int) {
         let old = entries[leading.partition]
-        // If the heartbeat reports no progress, keep the last report, because its totals are counted when the move
+        // If the heartbeat reports no progress, keep the last report. Its totals are added to the task when the move
         // finishes.
         guard let progress = leading.progress else { return }
         if let old, (old.epoch, old.ballot) > (leading.epoch, leading.ballot) { return }
         var entry = Entry(
             epoch: leading.epoch, ballot: leading.ballot, firstKeys: progress.keys, firstAt: now, latest: progress,
             latestAt: now)
-        // A walk (the leader's scan of the partition) that has restarted is measured from its new start.
+        // Keep the baseline, unless the leader has restarted its scan of the partition.
         if let old, (old.epoch, old.ballot) == (leading.epoch, leading.ballot), old.latest.keys <= progress.keys {
             (entry.firstKeys, entry.firstAt) = (old.firstKeys, old.firstAt)
         }
         entries[leading.partition] = entry
     }
 
-    /// The estimated milliseconds until the walk finishes, from its speed so far; `nil` while there is no measurement.
+    /// The estimated milliseconds until the leader has scanned the whole partition, from its speed so far; `nil` while
+    /// there is no measurement.
     func millisecondsLeft(_ partition: PartitionID, epoch: UInt64) -> Int? {
         guard let entry = entries[partition], entry.epoch == epoch else { return nil }
         let (keys, time) = (entry.latest.keys - entry.firstKeys, entry.latestAt - entry.firstAt)
@@ -99,7 +101,7 @@ struct MoveSpeed {
         return left < 1e12 ? Int(left) : nil
     }
 
-    /// Removes the partition's entry, and returns its last progress if it belongs to this epoch.
+    /// Removes the partition's entry, and returns the entry's last progress if the entry belongs to `epoch`.
     mutating func end(_ partition: PartitionID, epoch: UInt64) -> Heartbeat.Progress? {
         guard let entry = entries.removeValue(forKey: partition), entry.epoch == epoch else { return nil }
         return entry.latest

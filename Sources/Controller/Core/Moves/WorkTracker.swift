@@ -23,7 +23,8 @@ final class WorkTracker {
         store.state.work.firstIndex { $0.kind == kind && $0.node == node }
     }
 
-    /// Updates the tasks after steps have been published. `before` holds the memberships before those steps.
+    /// Updates the tasks after the planner's steps have been published in the map. `before` holds the memberships
+    /// before those steps.
     func recordSteps(_ steps: [MovePlanner.Step], before: [Membership], waiting: Int, now: Int) {
         let leaders = steps.contains { $0.kind == .finish } ? monitor.view.leaders() : []
         for step in steps {
@@ -177,7 +178,7 @@ final class WorkTracker {
             end(rebalance, partitions: rebalance.partitions, now: now))
     }
 
-    /// Drops the former members and the speed measurements that no move needs any longer.
+    /// Drops the records of removed nodes and the speed measurements that no move needs any longer.
     func prune(_ map: ClusterMap, now: Int) {
         forgetFormer(map)
         let settings = monitor.view.settings

@@ -13,8 +13,8 @@ struct Admission {
         /// The controller has just started, and other nodes may have data that this node lacks. The node must not vote
         /// until the controller knows whether they do.
         case unclear
-        /// The process may be a copy of a node that is still running. If its data is outdated, it must not vote until
-        /// the controller has decided whether it is a copy.
+        /// The process may be a copy of a node that is still running. If the process's data is outdated, the process
+        /// must not vote until the controller has decided whether it is a copy.
         case postponed(isOutdated: Bool, suspendsLinks: Bool)
         case copy
     }
@@ -25,13 +25,13 @@ struct Admission {
         var boot: UInt64
     }
 
-    /// The identities that were offered but not yet accepted, by name.
+    /// The node IDs that were offered but not yet accepted, by node name.
     private var offers: [String: Offer] = [:]
     private var duplicates = DuplicateDetector()
     /// The nodes that were rejected because their data directory is older than their last known state, while partitions
     /// depend on their data.
     private var outdated: Set<String> = []
-    /// The nodes that were rejected because a node with a newer data directory has since used their name.
+    /// The nodes that were rejected because a node with a newer data directory has taken over their name.
     private(set) var superseded: Set<String> = []
     /// The processes whose data directory is not the member's latest, by name. `since` is when the mismatch was first
     /// noticed.
@@ -62,6 +62,7 @@ struct Admission {
         return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
     }
 
+    /// Records that the heartbeat's sender was rejected.
     /// - Returns: whether the rejection should be logged.
     mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
         rejections.reject(heartbeat, reason, now: now)
@@ -73,6 +74,8 @@ struct Admission {
         offers[name] = nil
     }
 
+    /// Why the heartbeat's sender may not be in this cluster, regardless of the age of its data directory; `nil` if it
+    /// may.
     /// - Parameter isInvited: see `Invitations.admits`.
     func objection(to heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
         let name = heartbeat.name
@@ -189,7 +192,8 @@ struct Admission {
     }
 
     /// Defers the decision about a process that may be a copy.
-    /// - Throws: `.notReady` if the process needs no verdict while it waits, or if its release cannot handle a verdict.
+    /// - Throws: `.notReady` if the reply need not restrict the process while it waits, or if the process's release
+    ///   cannot handle such a reply.
     private mutating func postpone(_ heartbeat: Heartbeat, _ known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         throws(ControllerError) -> Judgement
     {
@@ -200,8 +204,8 @@ struct Admission {
                 .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
         }
         if isOutdated { _ = recordMismatch(heartbeat, now: view.now) }
-        // Suspend the links only if the name's owner has sent a heartbeat. Otherwise this controller may have been
-        // elected over the links of this very process.
+        // Suspend the process's peer links only if the process that is accepted under this name has sent a heartbeat.
+        // Otherwise this controller may have been elected over the very links that it would suspend.
         let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
         return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }

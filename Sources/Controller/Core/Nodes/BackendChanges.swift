@@ -12,7 +12,7 @@ struct BackendChanges {
     }
 
     private static let requestMilliseconds = 30_000
-    /// The maximum length of a node's text in a message, in characters.
+    /// The maximum number of characters of a node-supplied string that a message includes.
     private static let maximumTextLength = 500
 
     private var requests: [NodeID: Request] = [:]
@@ -55,7 +55,7 @@ struct BackendChanges {
             view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
         else { return }
         let (kind, message) = Self.event(for: change, on: heartbeat.name)
-        // A node keeps reporting its last change, which an earlier controller may have logged.
+        // A node keeps reporting its last backend change, so an earlier controller may have logged this event already.
         if previous == nil {
             let kinds: [ClusterEvent.Kind] = [.backendChangeStarted, .backendChangeFinished, .backendChangeFailed]
             let last = events.eventLog.events.last { $0.node == heartbeat.name && kinds.contains($0.kind) }

@@ -1,5 +1,5 @@
-/// The names of the processes that have recently made an unverified claim, such as having dropped this node in a
-/// recovery.
+/// The names of the nodes that have recently made an unverified claim, for example that a recovery has removed this
+/// node from the cluster.
 struct Claimants {
     private static let maximumCount = 8
     /// How long a name is kept, in milliseconds. It spans a few missed heartbeats.

@@ -26,7 +26,7 @@ struct ClockMonitor {
         clockDeviations(Self.maximumSkewMilliseconds, view).map { sentence($0, view) }
     }
 
-    /// Logs an event when the first clock is skewed, and another when all clocks are synchronized again. Hysteresis
+    /// Logs an event when any clock becomes skewed, and another when all clocks are synchronized again. Hysteresis
     /// prevents an event each time a clock crosses the limit.
     mutating func logSkewChanges(_ view: ClusterView, events: EventRecorder) {
         let isWrong = !clockDeviations(

@@ -3,7 +3,7 @@ import KVPlacement
 import KVProtocols
 
 extension Dispensability {
-    /// Builds the rules from a view. Returns `nil` before the first map. O(partitions).
+    /// Collects the nodes' states and the partitions from a view. Returns `nil` before the first map. O(partitions).
     init?(_ view: ClusterView, rejections: Rejections = Rejections()) {
         guard let map = view.clusterMap else { return nil }
         var nodes: [NodeID: Node] = [:]
@@ -67,14 +67,15 @@ extension Dispensability {
         return "Add a node first, or lower the replication factor: kv policy --replicas \(max(1, remaining))"
     }
 
+    /// Checks that the cluster can work without the node for the given purpose.
     /// - Throws: `ControllerError`: `.conflict` when the cluster needs the node, `.notReady` before the first map.
     static func require(_ purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) throws(ControllerError) {
         _ = try view.currentMap()
         if let message = objection(to: purpose, node, view) { throw ControllerError(.conflict, message) }
     }
 
-    /// Why the node must keep its data; `nil` if the data may be wiped. In addition to the placement rule, the
-    /// controller must be able to trust its own state and to rebuild the replicas.
+    /// Why the node must keep its data; `nil` if the data may be wiped. A wipe requires that the partitions can do
+    /// without the node, and also that the controller can trust its own state and can rebuild the replicas.
     static func objection(toWiping name: String, _ view: ClusterView, health: HealthDocument, rejections: Rejections)
         -> String?
     {

@@ -1,13 +1,15 @@
 import KVPlacement
 import KVProtocols
 
-/// Classifies processes that claim a node name whose owner, the process currently accepted under that name, has sent a
-/// heartbeat recently (docs/maintainers/protocol.md, "Copies").
+/// Detects a second process that runs under a node's name (docs/maintainers/protocol.md, "Copies").
+///
+/// The name's *owner* is the process that is currently accepted under that name. A *rival* is another process that
+/// claims the name while the owner's last heartbeat is still recent.
 struct DuplicateDetector {
     enum Finding: Equatable {
         /// The owner may have exited just before this process started.
         case undecided
-        /// The owner is still running, and this process could not be its successor in any case.
+        /// The owner is still running, and this process cannot be a restart of the owner.
         case duplicate
         /// The owner is still running, and this process uses a copy of its data directory.
         case copy
@@ -16,7 +18,7 @@ struct DuplicateDetector {
     private struct Rival {
         let process: (incarnation: UInt64, boot: UInt64, address: String)
         let since: Int
-        /// `sentAt` is when the process sent its first heartbeat, and `ownerSentAt` is when the owner sent a later
+        /// `sentAt` is when the rival sent its first heartbeat, and `ownerSentAt` is when the owner sent a later
         /// heartbeat. Each is measured by the sender's clock.
         var sentAt: UInt64?
         var ownerSentAt: UInt64?
@@ -28,8 +30,9 @@ struct DuplicateDetector {
 
     private var rivals: [String: [Rival]] = [:]
 
-    /// Whether the process must not be accepted before the owner's heartbeats have stopped.
-    /// - Parameter isOutdated: whether its data directory is not the member's latest.
+    /// Whether the heartbeat's sender is a rival, which must not be accepted before the owner's heartbeats have
+    /// stopped.
+    /// - Parameter isOutdated: whether the sender's data directory is not the member's latest.
     static func isRival(_ heartbeat: Heartbeat, of known: NodeRecord, isOutdated: Bool, _ view: ClusterView) -> Bool {
         guard let lastHeard = view.detector.status(of: known.id)?.lastHeard,
             view.now - lastHeard < 3 * view.settings.heartbeatMilliseconds
@@ -38,10 +41,12 @@ struct DuplicateDetector {
         guard heartbeat.incarnation == known.incarnation else { return owner != nil }
         let (isMoved, isUnconfirmed) = (heartbeat.address != known.address, heartbeat.isUnconfirmed == true)
         if heartbeat.boot > known.boot { return owner?.isStopping != true && (isMoved || isOutdated || isUnconfirmed) }
-        // A confirmed process never becomes unconfirmed again, so an unconfirmed sender is not the confirmed owner.
+        // A restarted process is unconfirmed until a controller accepts it or a peer reaches it. It never becomes
+        // unconfirmed again, so an unconfirmed sender cannot be an owner that is already confirmed.
         return heartbeat.boot < known.boot || isMoved || isUnconfirmed && owner?.isUnconfirmed != true
     }
 
+    /// Records the heartbeat of a rival, and classifies the rival by the evidence so far.
     /// - Returns: `nil` if the process is not a rival.
     mutating func examine(_ heartbeat: Heartbeat, of known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         -> Finding?
@@ -52,8 +57,9 @@ struct DuplicateDetector {
         var rival: Rival = earlier.first { $0.process == process } ?? Rival(process: process, since: view.now)
         var isProven: Bool = false
         defer {
-            // Forget a proven copy, because it identifies itself as a copy in later heartbeats. The owner's next start
-            // has the same boot counter and perhaps the same address, and must not inherit the evidence.
+            // Forget a proven copy, because it identifies itself as a copy in later heartbeats. When the owner
+            // restarts, it gets the copy's boot counter and perhaps its address, and must not inherit the evidence
+            // against the copy.
             let others: ArraySlice<Rival> = earlier.filter { $0.process != process }.suffix(Self.maximumPerName)
             rivals[known.name] = Array(others) + (isProven ? [] : [rival])
         }

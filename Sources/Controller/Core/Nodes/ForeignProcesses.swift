@@ -3,10 +3,11 @@ import KVPlacement
 import KVProtocols
 import Logging
 
-/// Reports running processes that do not belong to this cluster: copies of members, nodes of other clusters, and nodes
-/// that have diverged from this cluster in a recovery.
+/// Reports running processes that do not belong to this cluster: copies of members, nodes of other clusters, and
+/// diverged nodes, which a recovery has split off from this cluster.
 ///
-/// They are tracked separately from `Rejections`, because a rejection under a member's name counts against the member.
+/// They are tracked separately from `Rejections`, because a rejection under a member's name would mark the member
+/// itself as rejected.
 struct ForeignProcesses {
     private static let maximumNamed: Int = 8
 
@@ -16,7 +17,7 @@ struct ForeignProcesses {
 
     mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
 
-    /// The diverged nodes from which the controller or any member has received a heartbeat.
+    /// The names of the diverged nodes from which the controller or any member has received a heartbeat.
     func divergedNames(_ view: ClusterView) -> [String] {
         let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
         let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }

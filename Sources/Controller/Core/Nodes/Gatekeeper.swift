@@ -2,7 +2,7 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Passes each heartbeat through recovery and admission, and applies their decisions.
+/// Screens each heartbeat with the `Recovery` and `Admission` checks, and applies their decisions.
 final class Gatekeeper {
     private(set) var admission = Admission()
     private(set) var recovery = Recovery()
@@ -21,6 +21,7 @@ final class Gatekeeper {
 
     private var recoveryNeed: RecoveryNeed? { recovery.need(monitor.view) }
 
+    /// Decides whether the heartbeat's sender is a member.
     /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
     func screen(_ heartbeat: Heartbeat, as standing: Standing, now: Int) throws(ControllerError) -> HeartbeatReply? {
         guard standing.permits(.apply) else {
@@ -32,7 +33,8 @@ final class Gatekeeper {
         if standing.permits(.participate), monitor.noteBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
-        // Copies of nodes may have published their own maps, which are no evidence about this controller's state.
+        // A process that runs on a copy of a data directory may have published maps of its own. Such a map does not
+        // show that this controller's state is outdated.
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
             recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
@@ -93,9 +95,10 @@ final class Gatekeeper {
         return reply
     }
 
-    /// Rejects a node that has diverged from this cluster. A new ID would make the sender discard writes that may exist
-    /// nowhere else, so an operator must choose which side to keep.
-    /// - Throws: if the sender has completed a recovery of its own, because no verdict may stop its cluster.
+    /// Rejects a node that a recovery has split off from this cluster. A new ID would make the sender discard writes
+    /// that may exist nowhere else, so an operator must choose which side to keep.
+    /// - Throws: if the sender has completed a recovery of its own, because a rejection must not stop the recovered
+    ///   cluster.
     private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
@@ -148,7 +151,8 @@ final class Gatekeeper {
         return HeartbeatReply(verdict: .newIdentity, reason: reason, cluster: store.state.cluster, node: id)
     }
 
-    /// The reply while the controller's stored state must not be used for decisions. The node continues unchanged.
+    /// The reply to a heartbeat while the controller needs a recovery, and therefore must not make decisions from its
+    /// stored state. The node continues unchanged.
     private func replyPendingRecovery(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError)
         -> HeartbeatReply
     {
@@ -169,7 +173,8 @@ final class Gatekeeper {
     }
 
     /// The reply to a node whose data directory was restored from a copy, until the node has taken its new incarnation
-    /// from the map. The node on the original directory does not know of the recovery, and is rejected.
+    /// from the map; `nil` for any other node. A node that still runs on the original directory has not seen the
+    /// recovery's fence, and is rejected.
     private func renewal(of heartbeat: Heartbeat) -> HeartbeatReply? {
         guard let known = store.state.node(named: heartbeat.name), let renewal = known.renewal,
             heartbeat.node == known.id,

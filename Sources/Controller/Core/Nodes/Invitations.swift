@@ -8,9 +8,9 @@ struct Invitation: Hashable, Sendable, Codable {
     var id: UInt64
     /// The expiry time, in milliseconds since 1970.
     var expires: Int
-    /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
+    /// Whether the node starts from a configuration file, possibly with the data directory of a removed node.
     var isConfigured: Bool?
-    /// Set if the node may replace a joined member that is down.
+    /// Whether the node may replace a member that joined with `--join` and is now down.
     var isReplacing: Bool?
 
     /// The withdrawn form of this invitation, which earlier releases read as expired.
@@ -22,7 +22,7 @@ package enum InvitationKind: Sendable {
     case new
     /// For a node that starts from a configuration file instead of with `--join`.
     case configured
-    /// Like `new`, but the name may also be that of a joined member that is down.
+    /// Like `new`, but the name may also belong to a member that joined with `--join` and is now down.
     case replacing
 }
 
@@ -41,9 +41,11 @@ struct Invitations {
 
     private var all: [Invitation] { view.state.invitations ?? [] }
 
-    /// The sender's `Standing`, based on everything that the controller's state records about its name.
+    /// How far the cluster trusts the heartbeat's sender, based on everything that the controller's state records about
+    /// the sender's name.
     func standing(of heartbeat: Heartbeat) -> Standing {
-        // The name of a dropped node is still configured, or belongs to its successor.
+        // The name of a node that a recovery has dropped may still be configured, or may belong to the node's
+        // successor. The name must not make the dropped node trusted.
         let isOutside: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
         return min(standingByName(of: heartbeat), isOutside ? .unknown : .member)
     }
@@ -84,7 +86,7 @@ struct Invitations {
         return document
     }
 
-    /// Replaces any earlier invitation for the name. Durable on return.
+    /// Creates an invitation, which replaces any earlier invitation for the name. The invitation is durable on return.
     func invite(_ name: String, id: UInt64, seconds: Int, kind: InvitationKind) throws(ControllerError) -> JoinDocument
     {
         var document = try check(name, ticket: nil, kind: kind)
@@ -110,6 +112,7 @@ struct Invitations {
         return document
     }
 
+    /// Withdraws the invitation for the name.
     /// - Returns: whether the name had an unused invitation.
     func withdraw(_ name: String) throws(ControllerError) -> Bool {
         guard let index = all.firstIndex(where: { $0.name == name && !$0.isWithdrawn }) else { return false }
@@ -124,13 +127,15 @@ struct Invitations {
             + "join with that invitation and an empty data directory, or use kv scale."
     }
 
-    /// Whether an administrator has admitted this node, which starts from a configuration file.
+    /// Whether the heartbeat's sender starts from a configuration file, and has an unexpired invitation for such a
+    /// node.
     func admits(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.ticket == nil
             && all.contains { $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wall }
     }
 
     /// Why the node is not entitled to its name: its ticket is not valid, or it was removed and not invited again.
+    /// `nil` if it is entitled.
     func objection(to heartbeat: Heartbeat) -> String? {
         guard let ticket = heartbeat.ticket else {
             let isInvited: Bool = all.contains { $0.name == heartbeat.name && $0.expires > wall }
@@ -139,7 +144,8 @@ struct Invitations {
         }
         if let reason = wrongCluster(ticket) { return reason }
         if let known = view.state.node(named: heartbeat.name) {
-            // A recovery knows the incarnation of a node that was down, but not its invitation.
+            // For a node that was down during a recovery, the recovered state has the incarnation, but not the
+            // invitation.
             if known.incarnation == heartbeat.incarnation { return nil }
             if known.invitation == ticket.invitation, !known.isRemoved { return nil }
         }

@@ -3,7 +3,7 @@ import KVProtocols
 
 /// Logs rate-limited events about degraded nodes and quarantined replicas.
 struct NodeAlerts {
-    /// For each member with a degradation alarm, when it last reported being degraded.
+    /// For each member with a degradation alarm, the time at which the member last reported being degraded.
     private var degraded: [NodeID: Int] = [:]
     private var quarantineTallies: [NodeID: QuarantineTally] = [:]
 

@@ -15,7 +15,8 @@ final class NodeMonitor {
 
     private(set) var detector: FailureDetector
     private(set) var reports: [NodeID: Heartbeat] = [:]
-    /// See `HeartbeatReply.silent`.
+    /// The members that the failure detector considers down because their heartbeats have stopped. See
+    /// `HeartbeatReply.silent`.
     private(set) var silent: [NodeID] = []
     private(set) var clocks = ClockMonitor()
     private(set) var traffic = ClusterTraffic()
@@ -50,7 +51,7 @@ final class NodeMonitor {
 
     var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }
 
-    /// Discards all observations and watches the current members as if they had just sent a heartbeat.
+    /// Discards all observations, and restarts failure detection as if every current member had just sent a heartbeat.
     func reset(now: Int) {
         for node in reports.keys { forget(node) }
         (blockages, missingLinks) = ([:], [:])
@@ -76,7 +77,7 @@ final class NodeMonitor {
     }
 
     /// Records a heartbeat that a node's watchdog sent to report a blocked event loop. The heartbeat's other fields are
-    /// stale, and it is no evidence of liveness: the node still counts as failed after `fail_after_ms`.
+    /// stale, and the heartbeat is no evidence of liveness: the node is still considered failed after `fail_after_ms`.
     /// - Returns: whether the heartbeat was such a report.
     func noteBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
         guard let condition = heartbeat.conditions?.first(where: { $0.code == .eventLoopBlocked }) else { return false }

@@ -17,13 +17,13 @@ struct NodeRegistry {
         return id
     }
 
-    /// Registers a node as a member once it has accepted its new identity. From now on, the node's previous data counts
-    /// as lost.
+    /// Registers a node as a member once it has accepted its new node ID. From now on, any replicas under the node's
+    /// previous ID are considered lost.
     func adopt(_ heartbeat: Heartbeat, id: NodeID, now: Int) throws(ControllerError) {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            // Do not retire the current incarnation: a removed node that has no records returns with the same data
+            // Do not retire the heartbeat's incarnation: a removed node that stores no data rejoins with the same data
             // directory.
             record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
@@ -32,7 +32,8 @@ struct NodeRegistry {
             record.isRemoving = old.isRemoving && !old.isRemoved
             record.isRemovalDeferred = record.isRemoving ? old.isRemovalDeferred : nil
         }
-        // A new invitation replaces the node's certificate too.
+        // Keep the certificate date only if the invitation is the same, because a new invitation also replaces the
+        // node's certificate.
         if let old, !old.isRemoved, old.invitation == record.invitation {
             record.certifiedSince = old.certifiedSince
         } else if store.clusterMap?.level ?? 0 >= ClusterLevel.certificateDates {
@@ -69,7 +70,7 @@ struct NodeRegistry {
         monitor.recordHeartbeat(heartbeat, hasJustStarted: true, now: now)
     }
 
-    /// Records a member's heartbeat.
+    /// Updates the member's node record from its heartbeat, and passes the heartbeat to the monitor.
     func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
         guard let index = store.state.nodes.firstIndex(where: { $0.name == heartbeat.name }) else { return }
         let old = store.state.nodes[index]

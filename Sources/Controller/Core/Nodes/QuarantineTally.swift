@@ -8,7 +8,9 @@ struct QuarantineTally {
     private var announced: UInt64 = 0
     private var quietUntil = Int.min
 
-    /// - Returns: the number of quarantines to announce now; `nil` when no event is due.
+    /// Takes the node's current quarantine counter, and marks the new quarantines as logged.
+    /// - Returns: the number of quarantines to log now; `nil` if there are no new ones, or if the last event was too
+    ///   recent.
     mutating func take(count: UInt64, boot: UInt64, now: Int) -> UInt64? {
         if boot != self.boot { (self.boot, announced) = (boot, 0) }
         guard count > announced, now >= quietUntil else { return nil }

@@ -21,7 +21,8 @@ struct Rejections {
     /// Why the latest heartbeat under this name was rejected; `nil` if it was accepted.
     subscript(name: String) -> String? { incidents[name].flatMap { $0.isLastHeartbeatRejected ? $0.reason : nil } }
 
-    /// The reason to show in documents. For a duplicate process, it is also shown between the rejected heartbeats.
+    /// The rejection reason to show in the API's responses. If two processes use the name, the reason is returned even
+    /// when the latest heartbeat was accepted.
     func displayed(_ name: String) -> String? {
         self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
     }
@@ -42,7 +43,8 @@ struct Rejections {
     }
 
     /// Records an accepted heartbeat.
-    /// - Returns: whether the heartbeat ends an incident.
+    /// - Returns: whether the heartbeat ends an incident. It does if it comes from the process that was rejected, or if
+    ///   no heartbeat has been rejected for `quietPeriod` milliseconds.
     mutating func accept(_ heartbeat: Heartbeat, now: Int, quietPeriod: Int) -> Bool {
         guard let incident = incidents[heartbeat.name] else { return false }
         let isSameProcess = incident.process == (heartbeat.incarnation, heartbeat.boot, heartbeat.address)

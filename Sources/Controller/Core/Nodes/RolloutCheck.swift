@@ -1,11 +1,12 @@
 import KVPlacement
 import KVProtocols
 
-/// Decides whether a node that has started may report ready to an orchestrator, which then stops the next node.
+/// Decides whether a node that has started during a rolling restart may report ready to an orchestrator, which then
+/// stops the next node. In this file, "this node" is the node that has started.
 ///
-/// The check does not require a healthy cluster. After a full stop with one node missing, some node must become ready,
-/// or clients could reach no node at all. A missing node is itself not ready, so it matters here only if the next node
-/// depends on it.
+/// The check does not require a healthy cluster. If the whole cluster restarts and one node stays down, some node must
+/// become ready, or clients could reach no node at all. A node that is down is itself not ready, so it matters here
+/// only if the next node depends on it.
 struct RolloutCheck {
     private typealias Candidate = (id: NodeID, name: String)
 
@@ -17,8 +18,8 @@ struct RolloutCheck {
     /// How many replicas each partition should have.
     private let replicas: Int
 
-    /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or must stop
-    /// accepting clients because it is about to be rejected.
+    /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or is being
+    /// removed. Such a node must stop accepting clients, because it is about to be rejected.
     static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
             return Rollout.Status(obstacle: "this node is being removed")
@@ -48,7 +49,7 @@ struct RolloutCheck {
         }
     }
 
-    /// Why this node is not ready; `nil` if it has its replicas back, and the next node's partitions stay available
+    /// Why this node is not ready; `nil` if its replicas have caught up, and the next node's partitions stay available
     /// without the next node. O(partitions).
     private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }
@@ -57,8 +58,8 @@ struct RolloutCheck {
         }
         let members: Set<NodeID> = Set(view.state.members.map(\.id))
         if let system = map.system {
-            // The names of the system partition's former replicas are not recorded, but the partition is rebuilt within
-            // seconds.
+            // A replica of the system partition under a former node ID cannot be attributed to a node, because its name
+            // is not recorded. Wait for any such replica to be rebuilt, which takes seconds.
             guard system.everyone.allSatisfy(members.contains) else {
                 return "the controller's state is being re-replicated"
             }
@@ -112,8 +113,8 @@ struct RolloutCheck {
         partition.everyone.compactMap { id in candidates[id].map { (id, $0) } }
     }
 
-    /// A replica of the partition that is not working, if any. It ignores the next node, including an earlier ID whose
-    /// data directory that node has lost.
+    /// A replica of the partition that is not working, if any. The next node's replica is ignored, even if it is listed
+    /// under a former ID of that node, whose data directory was lost.
     private func missingReplica(of partition: Membership, besides next: Candidate) -> NodeID? {
         partition.everyone.first { !working.contains($0) && view.name(of: $0) != next.name }
     }

@@ -2,14 +2,15 @@ import KVDocuments
 import KVProtocols
 import Logging
 
-/// Merges the token ledgers of all processes, distributes the result, and tracks which processes have applied it.
+/// Merges the token ledgers (the access tokens and their revocations) of all processes, distributes the result, and
+/// tracks which processes have applied it.
 struct TokenDistributor {
     private let store: StateStore
-    /// The ledger collected from the processes. It is available while the controller's state is lost or read-only, so
-    /// that `kv recover` accepts the current tokens, and it is saved again afterwards. Merging is monotonic, so the
-    /// ledger may be sent before it is saved.
+    /// The ledger merged from the processes' reports. It is available while the controller's state is lost or
+    /// read-only, so that `kv recover` accepts the current tokens, and it is saved once the state is writable again.
+    /// Merging is monotonic, so the ledger may be sent before it is saved.
     private var collected: TokenLedger?
-    /// The report of the separate controller's own process.
+    /// The token report of the controller process itself, if the controller is separate.
     private var own: TokenReport?
     private var isFull = false
     private var nextSave = Int.min
@@ -29,7 +30,8 @@ struct TokenDistributor {
     }
 
     mutating func exchange(own report: TokenReport) -> TokenLedger? {
-        // Do not track a retired controller's report, because that process may be stopped at any time.
+        // Once an embedded controller has taken over, do not track the separate controller's report, because that
+        // process may be stopped at any time.
         if store.clusterMap?.system == nil { own = report }
         return exchange(report)
     }
@@ -79,7 +81,8 @@ struct TokenDistributor {
         try save(next)
     }
 
-    /// Merges a backup into the ledger. The revocations of both apply. Durable on return.
+    /// Merges a backup into the ledger. A token stays revoked if either the ledger or the backup revokes it. Durable on
+    /// return.
     mutating func restore(_ backup: TokenLedger, _ view: ClusterView) throws(ControllerError) {
         let next = try currentLedger(view).merging(backup)
         guard next.tokens.contains(where: { $0.rights == "admin" }) else {

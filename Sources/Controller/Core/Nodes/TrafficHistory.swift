@@ -10,7 +10,8 @@ struct TrafficHistory {
         /// The fraction of the disk that is used, from 0 to 1.
         case disk
 
-        /// Aggregates several samples of one node, or the samples of several nodes.
+        /// Aggregates several samples of one node, or the samples of several nodes. Rates are summed if `summing` is
+        /// set, and otherwise averaged. Latencies and disk usage take the maximum.
         func join(_ values: some Sequence<Float>, summing: Bool) -> Float {
             let known = values.filter { !$0.isNaN }
             guard !known.isEmpty else { return .nan }
@@ -35,6 +36,7 @@ struct TrafficHistory {
     /// The node's disk usage in its last report.
     private(set) var disk: Traffic.Disk?
 
+    /// Adds the traffic since the node's previous report to the history.
     /// - Parameter now: monotonic milliseconds.
     mutating func add(_ traffic: Traffic, boot: UInt64, now: Int) {
         disk = traffic.disk

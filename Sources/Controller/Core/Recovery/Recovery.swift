@@ -3,6 +3,9 @@ import KVProtocols
 
 /// Detects that the controller's state is lost or outdated, and runs the two rounds that rebuild it from the nodes
 /// (docs/maintainers/protocol.md).
+///
+/// The first round only collects the nodes' states. The second round *fences* the nodes: they persist a new, higher
+/// epoch (the fence), and reject all older maps from then on.
 struct Recovery {
     enum Progress {
         case waiting
@@ -20,7 +23,7 @@ struct Recovery {
     private var foreignNodesSince: Int?
     /// The current round of a recovery in progress.
     private var currentRound: RecoveryRound?
-    /// The need for which an alarm has been raised.
+    /// The reason for which the recovery alarm is currently raised.
     private var announced: RecoveryNeed?
     /// The checksums of the newest maps that this process has published, oldest first.
     private var published: [(epoch: UInt64, checksum: UInt32)] = []
@@ -28,19 +31,23 @@ struct Recovery {
 
     // MARK: Detection
 
-    /// Why the stored state must not be used for decisions; `nil` when it can.
+    /// Why a recovery is needed, in which case the stored state must not be used for decisions; `nil` if none is
+    /// needed.
     func need(_ view: ClusterView) -> RecoveryNeed? {
         if let currentRound, currentRound.fence > 0 { return .inProgress }
         if view.settings.mode == .standIn { return .noController }
         if let conflict { return conflict }
-        // A controller with members of its own knows that the other senders are foreign, and rejects them.
+        // If the controller has a map and its members send heartbeats, the senders from another cluster are the ones at
+        // fault, and are rejected.
         guard !foreignNodes.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
         return .unknownCluster(nodes: foreignNodes.sorted())
     }
 
-    /// Compares a node's heartbeat with the stored state. If the sender's standing does not permit `.reportState`, the
-    /// heartbeat is only recorded for a later recovery, because a lost or outdated state does not list the nodes that
-    /// joined. If the sender is a member, the other nodes' reports will confirm its membership.
+    /// Compares a node's heartbeat with the stored state, to detect that the state is lost or outdated.
+    ///
+    /// If the sender's `standing` (trust level) does not permit `.reportState`, the heartbeat is not evidence. It is
+    /// still recorded for a later recovery, because a lost or outdated state does not list the nodes that have joined
+    /// since. If the sender is a member, the other nodes' reports will confirm its membership.
     mutating func compare(
         _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
     ) {
@@ -85,9 +92,9 @@ struct Recovery {
         }
     }
 
-    /// Raises the recovery alarm once, and clears it when the need has passed. An alarm about foreign nodes waits for
-    /// one heartbeat interval, because just after a start, the first heartbeat may come from a foreign node although
-    /// members are running too.
+    /// Raises the recovery alarm once, and clears it when no recovery is needed any longer. An alarm about foreign
+    /// nodes waits for one heartbeat interval, because just after a start, the first heartbeat may come from a foreign
+    /// node although members are running too.
     private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
         guard need != .inProgress, need != .noController else { return }
@@ -102,7 +109,8 @@ struct Recovery {
         }
     }
 
-    /// The serving nodes that are not members according to this controller, as targets for forwarded requests.
+    /// While a recovery is needed, the live nodes that this controller considers foreign. They still serve clients, so
+    /// requests can be forwarded to them.
     func servingForeignNodes(_ view: ClusterView) -> [NodeEndpoint] {
         guard need(view) != nil else { return [] }
         let now = view.now
@@ -115,8 +123,8 @@ struct Recovery {
         }
     }
 
-    /// The last heartbeat of a node that belongs to another cluster, as long as the mismatch may be the controller's
-    /// fault.
+    /// The last heartbeat of a node that belongs to another cluster. `nil` unless a recovery is needed, because only
+    /// then may the controller's state be the cause of the mismatch.
     func foreignNode(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
         need(view) != nil && foreignNodes.contains(name) ? lastHeartbeats[name].map { ($0.heartbeat, $0.at) } : nil
     }
@@ -126,7 +134,7 @@ struct Recovery {
         need(view).map { [$0.reason] } ?? admission.recoveryReasons(view)
     }
 
-    /// Names the unknown nodes whose reports would call for a recovery if they were members.
+    /// A health note that lists the non-members whose newer maps would make a recovery necessary if they were members.
     func notes(_ view: ClusterView) -> [String] {
         guard need(view) == nil, let map = view.clusterMap else { return [] }
         let names: [String] = senders(of: view.state.cluster, view).filter {
@@ -147,7 +155,8 @@ struct Recovery {
             request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
     }
 
-    /// Records the node's response to the current round. Returns the round's request if the node has not responded yet.
+    /// Records the node's response to the current round. If the node has not responded yet, returns a reply that
+    /// requests its state.
     mutating func stateRequest(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
         guard let sender = lastHeartbeats[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
         return currentRound?.stateRequest(to: heartbeat, as: sender.standing, view)
@@ -160,7 +169,8 @@ struct Recovery {
         guard let round = currentRound else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard round.isOver(senderNames: senderNames(of: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
-            // A node that claims data must not drop out of the plan by going silent during the round.
+            // Include every node that was up when the round began. A node that claims data must not drop out of the
+            // plan because its heartbeats stop during the round.
             round, senders: senders(of: round.cluster, view, upAt: round.begunAt),
             own: view.state.cluster == round.cluster ? view.clusterMap : nil)
         try validateResponders(round, vetting, view)
@@ -180,8 +190,8 @@ struct Recovery {
         try vetting.requireDecisions(round.request)
         try draft.check(round.request)
         guard round.fence > 0 else {
-            // The gap is so large that no existing epoch comes close to the fence, not even an epoch that no node
-            // reported.
+            // The fence is so far above the highest reported epoch that no existing epoch comes close to it, not even
+            // an epoch that no node reported.
             let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
             currentRound = RecoveryRound(
                 request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
@@ -220,8 +230,8 @@ struct Recovery {
         senders(of: cluster, view).map(\.heartbeat.name)
     }
 
-    /// The cluster ID of the stored state. If that state does not know the nodes' cluster, the ID of the cluster to
-    /// which most nodes belong.
+    /// The cluster ID of the stored state. If the nodes belong to a cluster that the stored state does not describe,
+    /// the ID of the cluster to which most nodes belong.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
         let rest: Set<String> = foreignNodes.subtracting(request.excluded)

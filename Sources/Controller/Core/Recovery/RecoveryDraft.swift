@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// The map and state that would result from the nodes' responses.
+/// The cluster map and the controller state that a recovery would install, derived from the nodes' responses.
 struct RecoveryDraft {
     var response: RecoveryDocument
     var map: ClusterMap
@@ -18,7 +18,7 @@ struct RecoveryDraft {
     private static let nodeIDGap: UInt32 = 100_000
 
     func check(_ request: RecoveryRequest) throws(ControllerError) {
-        // Only a node that the operator has included can report such large numbers.
+        // Only a node that the operator has named with `--include` can report such large numbers.
         guard highest < CounterRange.limit - (1 << 50), highestNodeID < .max - (1 << 24) else {
             throw ControllerError(
                 .conflict,
@@ -58,7 +58,8 @@ struct RecoveryDraft {
     {
         var next = ControllerState(cluster: map.cluster, name: map.name)
         next.settings = store.state.settings
-        // Without its record, a removed node that is still configured could return uninvited.
+        // Keep the records of removed nodes. Otherwise a removed node that is still configured could rejoin without an
+        // invitation.
         let removed: [NodeRecord] = store.state.nodes.filter { old in
             old.isRemoved && store.state.cluster == map.cluster
                 && !records.contains { $0.name == old.name || $0.id == old.id }

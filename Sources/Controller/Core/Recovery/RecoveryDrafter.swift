@@ -2,10 +2,10 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Derives the cluster's state from the nodes' responses.
+/// Derives a `RecoveryDraft` from the nodes' responses to a recovery round.
 struct RecoveryDrafter {
     let view: ClusterView
-    /// Whether the cluster's health already calls for a recovery.
+    /// Whether the health report already calls for a recovery.
     let isNeeded: Bool
 
     func draft(
@@ -26,7 +26,8 @@ struct RecoveryDrafter {
             witnesses: ordered.map { witness($0, in: newest, isRestored: restoredFromCopy.contains($0.heartbeat.node)) }
         )
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
-        // Nodes that did not respond return as new members if the cluster has continued without them.
+        // Nodes that did not respond remain members only if no partition is incomplete and the plan does not drop them.
+        // Otherwise they must rejoin as new members.
         let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
         let holders = Set(plan.partitions.flatMap(\.everyone))
         let records =
@@ -84,8 +85,9 @@ struct RecoveryDrafter {
         return witness
     }
 
-    /// Whether the node reports that a recovery has dropped it, and the report is credible. The node and its witness,
-    /// if any, must both be in the map, because a node that is not in the map is outdated.
+    /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. The node must be
+    /// in the map, and so must the member that reported the recovery (the witness), if any, because a node that is not
+    /// in the map is outdated.
     private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
         guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
         return evidence.witness.map { map.node($0) != nil } ?? true
@@ -151,11 +153,12 @@ struct RecoveryDrafter {
         return newest
     }
 
-    /// Whether the responding nodes rule out an embedded controller among the nodes that did not respond.
+    /// Whether the responses prove that no embedded controller can still run on the nodes that did not respond.
     private static func fencesController(
         _ responses: [RecoveryRound.Response], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
     ) -> Bool {
-        // The failed controller may have retired, and its last map may have reached only nodes that did not respond.
+        // The failed separate controller may have handed over to an embedded controller, and the map that says so may
+        // have reached only nodes that did not respond.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
         // An interrupted recovery may have created a system partition on other nodes.
         if fence == 0, responses.contains(where: { $0.holdings.fence > map.epoch }) { return false }
@@ -168,7 +171,7 @@ struct RecoveryDrafter {
 
     /// Infers the policy that an operator set with `kv policy`, in case the controller's own record of it is lost.
     /// Without that command, the map would have the policy of the configuration file. The inference does not hold below
-    /// cluster level 6, where the map has the policy with which the cluster was created.
+    /// cluster version 6, where the map has the policy with which the cluster was created.
     private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
         map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
     }

@@ -7,10 +7,11 @@ enum RecoveryNeed: Hashable, Sendable {
     case oldDirectory(node: String, theirs: UInt64, ours: UInt64)
     /// A node and the controller have different maps for the same epoch.
     case otherMap(node: String, epoch: UInt64)
-    /// A recovery was started but not completed, and these nodes now reject maps from before it.
+    /// A recovery was started but not completed, and these nodes now reject all maps from before that recovery.
     case unfinished(nodes: [String])
     case inProgress
-    /// The system partition has no leader.
+    /// No embedded controller is active, because the system partition, which stores the controller's state, has no
+    /// leader.
     case noController
 
     var reason: String {

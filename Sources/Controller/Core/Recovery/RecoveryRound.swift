@@ -15,13 +15,14 @@ struct RecoveryRound {
 
     let request: RecoveryRequest
     let cluster: UInt64
-    /// The fence that the nodes must persist before they respond. It is 0 in the first round, which changes nothing.
+    /// The epoch that the nodes must persist before they respond, and below which they then reject maps. It is 0 in the
+    /// first round, which changes nothing.
     let fence: UInt64
     let begunAt: Int
     private(set) var responses: [String: Response] = [:]
 
-    /// Records the node's response if the heartbeat carries one. Returns the request for a node that has not responded
-    /// yet, and otherwise `nil`.
+    /// Records the node's response if the heartbeat carries one. Returns a reply that requests the node's state if the
+    /// node has not responded yet, and otherwise `nil`.
     mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
         if let holdings = heartbeat.holdings, holdings.fence >= fence {

@@ -1,12 +1,12 @@
 import KVDocuments
 import KVProtocols
 
-/// Decides which nodes' responses a recovery trusts: the responses of members, and of the nodes that the operator
-/// includes.
+/// Decides which nodes' responses a recovery trusts: the responses of members, and of the nodes that the operator names
+/// with `--include`.
 ///
-/// The maps are processed in ascending order of epoch, and a map is accepted only if the previous map lists its sender.
-/// If a removed node claims a newer map, a member's map therefore excludes the node before the node's own map is
-/// considered.
+/// The reported maps are processed in ascending order of epoch, and a map is accepted only if the previous map lists
+/// its sender. A removed node therefore cannot gain trust by claiming a newer map: a member's map excludes the node
+/// before the node's own map is considered.
 struct Vetting {
     /// A node that sends heartbeats.
     struct Sender {
@@ -33,10 +33,12 @@ struct Vetting {
     /// The untrusted senders, sorted by name.
     let outsiders: [Outsider]
 
+    /// Sorts the nodes into trusted nodes and outsiders.
     /// - Parameter own: the controller's map, if it belongs to the cluster that is being recovered.
     init(_ round: RecoveryRound, senders: [Sender], own: ClusterMap?) {
         let request: RecoveryRequest = round.request
-        // An earlier recovery, or the first round of this one, may have started from the highest plausible number.
+        // Allow epochs above the plausible limit, because an earlier recovery, or the first round of this one, may have
+        // added its gap to an epoch at that limit.
         let ceiling: UInt64 = max(CounterRange.plausibleLimit, max(round.fence, own?.epoch ?? 0) + 1 << 32)
         let candidates: [String: RecoveryRound.Response] = round.responses.filter { name, response in
             request.included.contains(name)
@@ -88,7 +90,8 @@ struct Vetting {
         let all: Range<Int> = 0..<(map?.partitions.count ?? 1)
         let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
         let claims: [Int] = reported?.filter { map == nil || all.contains($0) } ?? Array(all)
-        // Dropping a node has already discarded its data, unless the node has served requests since.
+        // If a recovery has dropped the node, its data was already written off, unless the node has served requests
+        // since.
         let isDropped: Bool = map?.hasDropped(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false
@@ -99,7 +102,8 @@ struct Vetting {
 
     var undecided: [Outsider] { outsiders.filter(\.isUndecided) }
 
-    /// - Throws: `.conflict` while the operator has to decide about a node.
+    /// Checks that the operator has included or excluded every outsider that needs a decision.
+    /// - Throws: `.conflict` while a decision is missing.
     func requireDecisions(_ request: RecoveryRequest) throws(ControllerError) {
         let names: [String] = undecided.map(\.heartbeat.name)
         guard let first = names.first else { return }

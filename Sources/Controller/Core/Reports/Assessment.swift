@@ -14,11 +14,11 @@ struct Assessment {
         /// planned change that explains it.
         let hasLostLeader: Bool
         let hasLostReplica: Bool
-        /// Whether the controller has yet to see the partition working.
+        /// Whether this controller process has not yet seen the partition working.
         let isStarting: Bool
         /// Whether the partition's number of replicas is increasing.
         let isGrowing: Bool
-        /// Whether reads and writes are expected to work, and are not observed to fail.
+        /// Whether reads (`reads`) and writes (`writes`) are expected to work, and are not observed to fail.
         let reads: Bool
         let writes: Bool
     }
@@ -28,7 +28,7 @@ struct Assessment {
     /// The assessment of each partition. Empty before the first map.
     let partitions: [Partition]
 
-    /// O(partitions).
+    /// Assesses all partitions. O(partitions).
     init(_ view: ClusterView, _ changes: PlannedChanges) {
         let (leaders, history): ([LeaderReport?], HealthHistory) = (view.leaders(), changes.healthHistory)
         let (health, memberships): (ClusterHealth, [Membership]) = (

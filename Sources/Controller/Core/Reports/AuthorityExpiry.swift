@@ -2,6 +2,7 @@ import KVProtocols
 
 /// Warns in the cluster's status before the CA expires.
 enum AuthorityExpiry {
+    /// A health note if the CA certificate of any node expires soon or has expired.
     /// - Parameter wall: milliseconds since 1970.
     static func notes(_ view: ClusterView, wall: Int) -> [String] {
         let now = wall / 1_000

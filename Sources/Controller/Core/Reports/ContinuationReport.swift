@@ -1,10 +1,11 @@
 import KVDocuments
 import KVProtocols
 
-/// Reports that a second cluster has formed, or could form, from this cluster's nodes.
+/// Reports that the cluster has split into two clusters in a recovery, or that a new, empty cluster could be created by
+/// accident.
 struct ContinuationReport {
     let view: ClusterView
-    /// See `ForeignProcesses.divergedNames`.
+    /// The names of the nodes that a recovery has split off from this cluster. See `ForeignProcesses.divergedNames`.
     let diverged: [String]
 
     func reasons() -> [Reason] {

@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Builds the document of a drain's dry run.
+/// Builds the response to a dry run of a drain.
 struct DrainReport {
     let view: ClusterView
     let traffic: ClusterTraffic
@@ -25,7 +25,8 @@ struct DrainReport {
                 free: traffic.freeBytes(of: receiver))
         }.sorted { $0.node < $1.node }
         let waiting = ShortageDocument(forecast.shortage, view)
-        // Nodes of earlier releases report only their free space, which the planner does not use.
+        // Nodes of earlier releases report only their free space, which the planner does not use, so check their space
+        // here.
         let overfilled: [String] = nodes.filter { node in
             view.reports.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
                 && node.free ?? .max < node.bytes

@@ -1,12 +1,13 @@
 import KVPlacement
 import KVProtocols
 
-/// The in-memory history that the health status depends on.
+/// The recent history of leaders, replicas and maps, from which the health status tells brief, planned changes from
+/// faults. It is kept only in memory.
 struct HealthHistory {
-    /// The maximum duration of a planned leader change: finishing the operations in flight, an election, and one retry
-    /// of the election.
+    /// The maximum duration of a leadership transfer: finishing the operations in flight, an election, and one retry of
+    /// the election.
     private static let handoverMilliseconds = 2_000
-    /// The longest pause between two moves of one plan.
+    /// The maximum pause between two moves of one plan.
     static let planningMilliseconds = 10_000
     /// How long an operator has to start a node's process after adding the node to the configuration.
     private static let joiningMilliseconds = 60_000
@@ -15,13 +16,14 @@ struct HealthHistory {
     private(set) var replicas: ReplicaGaps
     /// When each partition was last known to reject writes.
     private(set) var lastOutages: [Int: Int] = [:]
-    /// When the map last changed, and to which epoch.
+    /// The epoch of the current map, and the time at which the map changed to that epoch.
     private(set) var map: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
     private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
     /// Until this time, a configured node without a heartbeat is assumed to be a node that an operator is adding.
     let joinDeadline: Int
 
+    /// Starts an empty history.
     /// - Parameter map: the map stored by an earlier process.
     init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
         gaps = LeadershipGaps(toleranceMilliseconds: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
@@ -39,7 +41,7 @@ struct HealthHistory {
         if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
     }
 
-    /// The map epoch from which a node knows the current membership of the system partition.
+    /// The map epoch that a node must have reached to have the current membership of the system partition.
     func epoch(ofSystemIn current: ClusterMap) -> UInt64 {
         current.system == system.membership ? system.mapEpoch : current.epoch
     }

@@ -130,8 +130,8 @@ struct HealthReport {
         return documents.isEmpty ? nil : documents
     }
 
-    /// Names the live nodes that can't reach each other, with the addresses they try, in as few sentences as possible:
-    /// a machine with a closed port is named once, not by each of its peers.
+    /// Lists the live nodes that can't reach each other, with the addresses they try, in as few sentences as possible.
+    /// For example, a machine with a closed port gets one sentence, not one for each of its peers.
     private func linkReasons() -> [String] {
         guard let map = view.clusterMap else { return [] }
         var lost = view.downLinks()
@@ -154,8 +154,8 @@ struct HealthReport {
         return reasons
     }
 
-    /// One sentence for each node with unstable links. Each link is listed once, under the end that has more unstable
-    /// links.
+    /// One sentence for each node with unstable links. Each link is listed once, under whichever of its two nodes has
+    /// more unstable links.
     private func unstableLinkReasons() -> [String] {
         view.state.members.compactMap { node in
             let all: [NodeID] = view.unstablePeers(of: node.id)

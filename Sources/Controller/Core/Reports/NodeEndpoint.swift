@@ -3,8 +3,8 @@ package struct NodeEndpoint: Hashable, Sendable {
     package var name: String
     /// The `host:port` of the node's HTTP server.
     package var address: String
-    /// Whether other nodes should be preferred, because this node is stopping, can't reach its peers, or is late with
-    /// its heartbeat.
+    /// Whether other nodes should be preferred, because this node is stopping or can't reach its peers, or because its
+    /// heartbeat is overdue.
     package var isDoubtful: Bool
 
     package init(name: String, address: String, isDoubtful: Bool = false) {

@@ -14,7 +14,7 @@ struct NodesReport {
         let leading = leadingCounts()
         var responses = view.state.members.map { document(for: $0, leading: leading) }
         for name in view.settings.nodes where !responses.contains(where: { $0.name == name }) {
-            // A removed node is a problem only until its process has stopped.
+            // A removed node is listed, as a problem, only while its process still sends heartbeats.
             let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
             guard view.state.node(named: name)?.isRemoved != true || isRunning else { continue }
             responses.append(foreignNode(name) ?? waiting(name))
@@ -122,8 +122,8 @@ struct NodesReport {
         return response
     }
 
-    /// The document for a configured node that belongs to another cluster, as long as the mismatch may be the
-    /// controller's fault.
+    /// The document for a configured node that belongs to another cluster. `nil` unless a recovery is needed, because
+    /// only then may the controller's state be the cause of the mismatch.
     private func foreignNode(_ name: String) -> NodeDocument? {
         guard let (heartbeat, heardAt) = recovery.foreignNode(name, view) else { return nil }
         let silent = max(0, view.now - heardAt)

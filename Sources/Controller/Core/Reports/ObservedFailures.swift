@@ -4,8 +4,8 @@ import KVProtocols
 
 /// The requests that keep failing although `ClusterHealth` expects them to work.
 ///
-/// Use this only for documents. Starting a move or changing a node's readiness would remove the traffic that provides
-/// the evidence.
+/// Use this only for status reports, never for decisions. Starting a move or changing a node's readiness would remove
+/// the traffic that provides the evidence.
 struct ObservedFailures {
     /// A series of failed requests, with times in milliseconds of the controller's monotonic clock.
     private struct Series {
@@ -27,7 +27,7 @@ struct ObservedFailures {
     private var current: [Series] = []
     private var since: Int = 0
 
-    /// O(nodes), plus the size of the reported failures.
+    /// Collects the failures from the nodes' heartbeats. O(nodes), plus the size of the reported failures.
     init(_ view: ClusterView, _ history: HealthHistory, _ health: ClusterHealth) {
         let count: Int = view.clusterMap?.partitions.count ?? 0
         let all: [Series] = Self.series(view)
@@ -55,10 +55,11 @@ struct ObservedFailures {
         }
     }
 
-    /// Whether the failures belong to an outage that is over. They still count for a short time after the outage, in
-    /// case a node is flapping.
+    /// Whether the failures belong to an outage that is over. They are still reported for a short time after the
+    /// outage, in case a node is flapping.
     private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
-        // An embedded controller often starts because an outage has ended.
+        // If no outage was recorded, treat the controller's start as the end of one, because an embedded controller
+        // often starts when an outage has ended.
         guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
         return series.last <= end + postOutageMilliseconds && view.now >= end + 2 * postOutageMilliseconds
     }

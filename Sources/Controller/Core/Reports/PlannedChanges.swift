@@ -9,7 +9,8 @@ struct PlannedChanges {
     let healthHistory: HealthHistory
     let rejections: Rejections
 
-    /// The state of a partition without a leader.
+    /// The state of a partition without a leader: `.moving` during a planned leader change, and otherwise
+    /// `.leaderless`.
     func leaderlessState(_ partition: Int, _ membership: Membership) -> PartitionsDocument.State {
         guard healthHistory.gaps.hadLeader(partition), !healthHistory.gaps.isFault(partition), canElect(membership)
         else {
@@ -31,8 +32,8 @@ struct PlannedChanges {
         }
     }
 
-    /// Whether this process is still waiting for the first heartbeat of a member that counts as up, or has yet to see
-    /// some partition working.
+    /// Whether this process is still waiting for the first heartbeat of a member that is presumed up, or has not yet
+    /// seen every partition working.
     func isStarting(_ assessment: Assessment) -> Bool {
         assessment.partitions.contains(where: \.isStarting)
             || view.state.members.contains { view.reports[$0.id] == nil && view.detector.isLive($0.id) }
@@ -51,7 +52,7 @@ struct PlannedChanges {
 
     /// Notes about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
-        // Skip dropped nodes: they must not simply be started, and have their own advice.
+        // Skip the nodes that a recovery has dropped. They must not simply be started, and get separate advice.
         var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.dropped(named: $0) == nil }.map {
             "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
         }

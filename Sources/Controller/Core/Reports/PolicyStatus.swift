@@ -23,7 +23,8 @@ struct PolicyStatus {
     func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
         let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? wantedPolicy : map.policy
         let replicaCapacity: Int = replicaCapacity
-        // A standby lacks the record of `kv policy`, and infers it as a recovery does.
+        // A standby has no record of the last `kv policy` command, so it infers the command from a policy that differs
+        // from the configuration, as a recovery does.
         let isCommanded: Bool =
             view.state.policy != nil || view.settings.mode == .standIn && policy != view.settings.policy
         var document = PolicyDocument(
@@ -34,11 +35,11 @@ struct PolicyStatus {
         return document
     }
 
-    /// Why the policy in the controller's configuration is not applied; `nil` if it is applied, or is unchanged since
-    /// `kv policy` overrode it.
+    /// Why the policy in the controller's configuration is not applied; `nil` if it is applied, or has not been edited
+    /// since `kv policy` overrode it.
     var unapplied: String? {
         let configured: ReplicationPolicy = view.settings.policy
-        // A standby lacks the record of `kv policy`, and would advise undoing that command.
+        // A standby has no record of the last `kv policy` command, and would advise undoing that command.
         guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
         if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
             return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(wantedPolicy)) when the "
@@ -51,7 +52,8 @@ struct PolicyStatus {
             + "automatically. To apply it, run \(Self.command(for: configured))"
     }
 
-    /// Names the nodes whose configured policy matches neither the controller's configuration nor the cluster's policy.
+    /// A note that lists the nodes whose configured policy matches neither the controller's configuration nor the
+    /// cluster's policy; `nil` if there are none.
     var unappliedOnNodes: String? {
         let known: [ReplicationPolicy] = [view.settings.policy, wantedPolicy]
         let policies: [ReplicationPolicy] = view.state.members.compactMap { view.reports[$0.id]?.policy }
@@ -70,7 +72,7 @@ struct PolicyStatus {
     private func pendingChange(in map: ClusterMap, alarm: LossAlarm) -> String? {
         let replicas = min(map.policy.replicas, replicaCapacity)
         let pending = map.partitions.enumerated().filter { _, partition in
-            // The previous set stays in force until the move ends.
+            // The previous member set stays in effect until the move ends.
             let quorum = (partition.isJoint ? partition.previousQuorum : partition.quorum) ?? map.unsizedPolicy.quorum
             return quorum != .recovery
                 && (quorum != map.policy.quorum || (partition.previous ?? partition.members).count != replicas)
@@ -97,7 +99,7 @@ struct PolicyStatus {
         if healthy < replicas, !pending.contains(where: \.element.isJoint) {
             return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
         }
-        // A member set keeps its dropped members until other nodes can replace them.
+        // Nodes that a recovery has dropped stay in a member set until other nodes can replace them.
         if pending.allSatisfy({ !$1.isJoint && $1.members.contains { map.node($0) == nil } }) {
             return "\(prefix) a node to take over their lost replicas. Bring one back, or add one"
         }

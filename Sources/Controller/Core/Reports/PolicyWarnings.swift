@@ -1,6 +1,7 @@
 import Logging
 
-/// Logs each kind of unapplied policy once, to warn an operator who has edited a file and restarted.
+/// Logs a warning when the replication policy in the controller's or a node's configuration is not applied, for an
+/// operator who has edited the file and restarted. Each of the two warnings is logged once.
 struct PolicyWarnings {
     private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
 

@@ -4,12 +4,12 @@ import KVProtocols
 /// Finds unfinished restores in the audit trail. Only the client that runs a restore knows its outcome, and a killed
 /// client reports nothing.
 enum RestoreReport {
-    /// How long an unfinished restore or a lost partition is reported. The report must expire, because the restore may
-    /// have been abandoned, or its client may be too old to report the end.
+    /// How long an unfinished restore or a lost partition is reported. The note must expire, because the restore may
+    /// have been abandoned, or its client may be of a release that does not report the end of a restore.
     private static let lifetimeMilliseconds: Int = 7 * 86_400_000
     private static let maximumNotes = 4
 
-    /// The start or end of a restore, with the keys that its audit record names.
+    /// The audit record of the start or end of a restore, with the key prefix and the partitions that it applies to.
     private struct Report {
         let event: ClusterEvent
         let time: String
@@ -31,8 +31,8 @@ enum RestoreReport {
         /// The label of the restored partitions (see `Wording.label(ofPartitions:)`); `nil` means all partitions.
         var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
 
-        /// Whether this restore includes all partitions in `label`. The label of a long list ends in a checksum, so it
-        /// includes only an identical label.
+        /// Whether this restore includes all partitions in `label`. The label of a long list is abbreviated with a
+        /// checksum, so two such labels match only if they are identical.
         func includes(partitions label: Substring?) -> Bool {
             guard let partitions, partitions != label else { return true }
             guard let own = Wording.ranges(in: partitions), let others = label.flatMap(Wording.ranges(in:)) else {
@@ -50,7 +50,7 @@ enum RestoreReport {
         }
 
         /// Whether this end record completes the restore that began with `start`. The two records can come from
-        /// different nodes, so neither their order nor their timestamps alone are conclusive.
+        /// different nodes, so the end record may be later either by its order in the log or by its timestamp.
         func covers(_ start: Report) -> Bool {
             start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)

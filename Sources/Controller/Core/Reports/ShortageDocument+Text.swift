@@ -11,6 +11,7 @@ extension ShortageDocument {
         self.init(partitions: shortage.partitions.sorted(), nodes: shortage.nodes.map(view.name).sorted())
     }
 
+    /// A message that lists the partitions and the nodes that lack space.
     /// - Parameter verb: such as `would wait`.
     package func text(_ verb: String) -> String {
         let listed: String = Wording.ranges(Array(partitions.prefix(Self.maximumListed)))

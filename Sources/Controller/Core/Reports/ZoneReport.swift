@@ -45,8 +45,8 @@ struct ZoneReport {
         return notes
     }
 
-    /// A note about the zones whose failure would make partitions unavailable. Only healthy partitions count: failed
-    /// nodes and moves make a zone critical only temporarily, and are reported separately.
+    /// A note about the zones whose failure would make partitions unavailable. Only healthy partitions are considered:
+    /// failed nodes and moves make a zone critical only temporarily, and are reported separately.
     private func criticalZones(_ assessment: Assessment) -> [String] {
         let zones: [String] = assessment.partitions.indices.filter { assessment.partitions[$0].state == .ok }
             .compactMap(assessment.health.criticalZone)

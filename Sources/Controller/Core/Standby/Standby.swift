@@ -2,11 +2,11 @@ import KVProtocols
 import Logging
 
 /// Reports the cluster's status while no controller is available, using the saved map and the heartbeats of the nodes
-/// that are searching for a controller. It makes no decisions, stores nothing and needs no timer. Times are in
-/// milliseconds.
+/// that are searching for a controller. It computes the status with a read-only `ControllerCore`, makes no decisions,
+/// stores nothing and needs no timer. Times are in milliseconds.
 struct Standby {
-    /// How long the controller must be missing before heartbeats start the standby's core. Shorter periods are ordinary
-    /// elections.
+    /// How long the controller must be missing before heartbeats start the standby's core. A shorter absence is an
+    /// ordinary election.
     private static let delay: Int = 1_000
     /// An upper bound on the interval at which a node without a controller searches for one.
     private static let maximumSearchInterval: Int = 5_000
@@ -19,7 +19,7 @@ struct Standby {
     /// One period without a controller.
     private struct Period {
         let begunAt: Int
-        /// When this process was last known to have no controller.
+        /// When this process last had evidence that there is still no controller.
         var confirmedAt: Int
         var tickedAt: Int
         var heardAt: [NodeID: Int] = [:]
@@ -31,6 +31,7 @@ struct Standby {
     private let clock: ControllerClock
     private var period: Period?
 
+    /// Creates a standby.
     /// - Parameter host: the name of the node that runs this standby; `nil` in a separate controller.
     init(host: String?, settings: ControllerSettings, clock: ControllerClock) {
         self.host = host
@@ -51,11 +52,13 @@ struct Standby {
         period = current
         guard current.core != nil || now - current.begunAt >= Self.delay, let core = try core(for: status)
         else { return }
-        // Discard the reply or the error. Both are verdicts, which only an active controller may send.
+        // Discard the reply or the error. Either would be a decision about the node, which only an active controller
+        // may send.
         _ = try? core.heartbeat(heartbeat)
     }
 
-    /// A read-only core; `nil` without a map, and in a node whose cluster has a separate controller.
+    /// A read-only core, advanced to the current time; `nil` without a map, and in a node whose cluster has a separate
+    /// controller.
     mutating func core(for status: SystemStatus) throws(StorageError) -> ControllerCore? {
         guard let map = status.map, (map.system != nil) == (host != nil) else { return nil }
         let now: Int = clock.monotonic()
@@ -90,7 +93,8 @@ struct Standby {
 
     private func standbyContext(_ period: Period, _ status: SystemStatus, _ map: ClusterMap, now: Int) -> StandbyContext
     {
-        // A search takes up to 2 s, and tries only eight of the nodes that do not replicate the controller's state.
+        // The maximum time between two heartbeats from a node that is searching for a controller. A search takes up to
+        // 2 s, and tries only eight of the nodes that do not replicate the controller's state.
         let window: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
         let own: NodeID? = host.flatMap { map.node(named: $0)?.id }
         let running: Set<NodeID> = Set(map.nodes.map(\.id).filter { $0 == own || status.connected.contains($0) })
@@ -104,9 +108,9 @@ struct Standby {
 struct StandbyContext {
     /// The name of the node that runs the standby; `nil` in a separate controller.
     let host: String?
-    /// The elected controller, if there is one although it does not respond.
+    /// The node that is elected as the controller but does not respond, if any.
     let leader: NodeID?
-    /// The host, and the peers to which the host has a link.
+    /// The node that runs the standby, and the peers to which that node has a link.
     let running: Set<NodeID>
     /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.
     let withoutHeartbeat: Set<NodeID>

@@ -13,7 +13,8 @@ package actor StandbyController {
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-    /// - Parameter watched: the queue of the controller in this process.
+    /// Creates the standby and its queue.
+    /// - Parameter watched: the executor of the controller in this process, which is checked for stalls.
     init(
         host: String?, settings: ControllerSettings, watching watched: QueueExecutor, logger: Logger,
         status: @escaping @Sendable () -> SystemStatus

@@ -20,7 +20,8 @@ struct StandbyReport {
         return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
     }
 
-    /// Whether the system partition has enough live replicas, so that only their disks or links need repair.
+    /// Whether enough replicas of the controller's state are running, so that the fix is to repair their disks or links
+    /// rather than to bring nodes back. Always `true` for a separate controller.
     var needsRepair: Bool {
         guard let system = view.clusterMap?.system else { return true }
         let live: [NodeID] = system.everyone.filter { view.detector.isLive($0) || view.blockage(of: $0) != nil }
@@ -48,8 +49,8 @@ struct StandbyReport {
                 + "recover has run")
     }
 
-    /// A note that this is only the host's view, if some nodes appear to be down. No node can distinguish the failure
-    /// of its peers from its own isolation.
+    /// If some nodes appear to be down, a note that this is only the view of the node that runs the standby. No node
+    /// can distinguish the failure of its peers from its own isolation.
     var notes: [String] {
         guard let host = standbyContext.host, view.state.members.contains(where: { !view.detector.isLive($0.id) })
         else {

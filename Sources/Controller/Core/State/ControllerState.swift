@@ -2,10 +2,11 @@ import KVProtocols
 
 /// The controller's durable state, apart from the map and the events.
 struct ControllerState: Hashable, Sendable, Codable {
-    /// The data directory format that binaries of cluster level 5 read and write.
+    /// The data directory format that binaries of cluster version 5 read and write.
     static let oldestFormat = 1
 
-    /// From cluster level 6 on, the format equals the level, so that an older binary rejects the data directory.
+    /// The data directory format for a cluster version. From version 6 on, the format equals the version, so that an
+    /// older binary rejects the data directory.
     static func format(level: Int) -> Int { level > ClusterLevel.oldest ? level : oldestFormat }
 
     var format = ControllerState.oldestFormat
@@ -19,11 +20,11 @@ struct ControllerState: Hashable, Sendable, Codable {
     var nodes: [NodeRecord] = []
     /// Removed nodes that memberships still list. They are kept so that their names can be shown.
     var former: [FormerNode] = []
-    /// Current moves, grouped by purpose.
+    /// The re-replication, drain and rebalancing tasks in progress.
     var work: [Work] = []
     /// The unused invitations, including those that have expired or were withdrawn.
     var invitations: [Invitation]?
-    /// `nil` in a cluster without security.
+    /// The access tokens and their revocations; `nil` in a cluster without security.
     var tokens: TokenLedger?
     /// Failed nodes whose alarm an operator has acknowledged.
     var acknowledged: [NodeID] = []
@@ -78,7 +79,7 @@ struct LostPartitions: Hashable, Sendable, Codable {
     let wall: Int
 }
 
-/// A node as the controller last knew it.
+/// The controller's stored record of a node.
 struct NodeRecord: Hashable, Sendable, Codable {
     var name: String
     var id: NodeID
@@ -92,7 +93,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var controlAddress: String?
     var zone: String
     var isDraining = false
-    /// Whether the completion of the drain has been announced.
+    /// Whether the completion of the drain has been logged.
     var isDrained = false
     /// Whether the node is to be removed once it has no replicas.
     var isRemoving = false
@@ -101,7 +102,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var isRemoved = false
     /// The ID of the invitation with which the node joined.
     var invitation: UInt64?
-    /// See `NodeInfo.certifiedSince`.
+    /// The earliest valid issue time for this node's certificates. See `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
     var launch: NodeLaunch?
     /// Former incarnations of this node's data directory, which must not rejoin as this node.
@@ -112,13 +113,15 @@ struct NodeRecord: Hashable, Sendable, Codable {
 
     static let maximumRetired = 64
 
-    /// Set if the node's data directory was restored from a copy, and a recovery gave it a new incarnation.
+    /// The change of incarnation, if the node's data directory was restored from a copy and a recovery gave it a new
+    /// incarnation.
     var renewal: Renewal?
 
     struct Renewal: Hashable, Sendable, Codable {
         /// The previous incarnation, which the original directory also has.
         var incarnation: UInt64
-        /// The fence of the recovery. Only the restored copy knows it.
+        /// The recovery's fence epoch. Only the restored copy has stored it, which distinguishes the copy from the
+        /// original directory.
         var fence: UInt64
     }
 

@@ -4,9 +4,9 @@ import KVProtocols
 
 /// Stores the controller's state as metadata in a backend.
 ///
-/// The map is stored in parts, under one of two alternating names. The head entry holds the state, the name that is
-/// current and the map's checksum, and comes last in the batch. Backends apply batches in order, so a crash leaves
-/// either the old head with the old map, or the new head with the new map.
+/// The map is stored in parts, in one of two alternating slots. The head entry holds the state, the current slot and
+/// the map's checksum, and comes last in the batch. Backends apply batches in order, so a crash leaves either the old
+/// head with the old map, or the new head with the new map.
 struct ControllerStore: StatePersistence {
     private struct Head: Codable {
         var state: ControllerState
@@ -34,6 +34,7 @@ struct ControllerStore: StatePersistence {
         encoder.outputFormatting = [.sortedKeys]
     }
 
+    /// Loads the state, the map and the events.
     /// - Throws: `StorageError`: `.damaged` if the stored bytes are invalid, `.foreign` if they have a newer format, or
     ///   the backend's errors.
     mutating func load() throws(StorageError) -> StoredState {

@@ -1,11 +1,11 @@
 import KVPlacement
 import KVProtocols
 
-/// Checks the state, the map, and the change of the map since the previous check.
+/// Checks the invariants of the controller's state, of the map, and of the map's change since the previous check.
 struct StateInvariants {
     private var previous: ClusterMap?
 
-    /// O(nodes) while the map is unchanged.
+    /// Returns a description of each violation. O(nodes) while the map is unchanged.
     mutating func check(_ state: ControllerState, _ map: ClusterMap?, isolatesZones: Bool = false) -> [String] {
         var violations: [String] = []
         func require(_ holds: Bool, _ violation: @autoclosure () -> String) {

@@ -44,7 +44,8 @@ final class StateStore {
 
     var isReadOnly: Bool { veto() != nil }
 
-    /// Whether the state has moved from this data directory to the system partition.
+    /// Whether this is a separate controller that has handed its state over to the system partition, and so to an
+    /// embedded controller.
     var isRetired: Bool { clusterMap?.system != nil && persistence is ControllerStore }
 
     /// Changes the state and the map together. Both are durable before they take effect. A new map gets the next epoch.
@@ -59,7 +60,7 @@ final class StateStore {
         try publish(nextState, newMap: isNewMap ? nextMap : nil)
     }
 
-    /// Applies a change that a crash may lose. It is saved within seconds.
+    /// Applies a change in memory immediately, and saves it within seconds. A crash may lose the change.
     func commitLater(_ change: (inout ControllerState) -> Void) {
         change(&state)
         isDirty = true
