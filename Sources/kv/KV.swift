@@ -3,7 +3,7 @@ import KVBackends
 import KVConformance
 import KVServer
 
-/// The root command, which contains the servers, a local cluster runner and a client.
+/// The root command. Its subcommands run the servers, run a local cluster, or act as a client.
 @main
 struct KV: AsyncParsableCommand {
     static let overview = """
@@ -55,7 +55,8 @@ struct KV: AsyncParsableCommand {
     static func main() async {
         Heap.restartIfUntuned(RawArguments.all.dropFirst().drop { $0 == ParentWatch.flag })
         FirstProcess.exitOnSignals()
-        // `kv backend verify` starts this binary again, to run a backend in a process that it can observe and kill.
+        // `kv backend verify` runs this binary as a child process, so that it can observe and kill the backend under
+        // test.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         CompareWorker.runIfAsked(RawArguments.all)
         if let help = Overview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
@@ -79,7 +80,7 @@ struct KV: AsyncParsableCommand {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.printError(hint) }
-            // ArgumentParser quotes arguments in its messages without escaping them.
+            // Print the message through `Output.note`, because ArgumentParser quotes arguments without escaping them.
             let message: String = command.flatMap { Invocation.message(for: error, in: $0) } ?? fullMessage(for: error)
             Output.note(RawArguments.hidingPasswords(in: message))
             exit(withError: ExitCode.validationFailure)

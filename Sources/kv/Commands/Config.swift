@@ -9,7 +9,7 @@ struct Config: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Validate and show configurations.", subcommands: [Check.self, Show.self, Schema.self])
 
-    /// A configuration file, given either with a flag or as the only argument.
+    /// The options that select a configuration. The file is given either with `--config` or as the only argument.
     struct Source: ParsableArguments {
         @OptionGroup var options: ConfigurationOptions
         @Argument(help: "The configuration file. Equivalent to --config.", completion: .file(extensions: ["json"]))

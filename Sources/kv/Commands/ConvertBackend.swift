@@ -98,9 +98,9 @@ struct ConvertBackend: AsyncParsableCommand {
 /// A backend type and a directory, as given in command arguments.
 struct BackendLocation {
     var type: String
-    /// An absolute path.
+    /// The absolute path of the data directory.
     var path: String
-    /// See `BackendContext.level`.
+    /// The highest cluster version whose formats a new backend in this directory may use. See `BackendContext.level`.
     var level = ClusterLevel.oldest
 
     /// Parses `TYPE:DIR`.
@@ -118,7 +118,7 @@ struct BackendLocation {
         self.path = BackendLocation.standard(path)
     }
 
-    /// A node's data directory, as described by its marker files.
+    /// Reads the backend type, cluster version and partition count of a node's data directory from its marker files.
     static func existing(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
         let path = standard(path)
         guard try !DataDirectory.isBeingSetAside(path) else {
@@ -140,10 +140,10 @@ struct BackendLocation {
     }
 
     /// Returns this location as the source or target of a `StorageConversion`.
-    /// - Parameter flag: the command's flag for a plugin's library.
+    /// - Parameter flag: the command-line flag that names a plugin's library, for error messages.
     func place(options: [String: OptionValue], flag: String = "--plugin") throws -> StorageConversion.Place {
-        // The directory records its plugin library, but the user must name it, because root must not run code that the
-        // directory's owner has chosen.
+        // The directory records its plugin library, but the user must still name the library. This command may run as
+        // root, which must not run code that the directory's owner has chosen.
         guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
             throw CommandFailure(
                 .error,
@@ -161,7 +161,7 @@ struct BackendLocation {
         }
     }
 
-    /// The value of a node's `backend` field, as JSON.
+    /// Returns the JSON for a node's `backend` field in the configuration file.
     func configuration(_ options: [String: OptionValue]) -> String {
         var options = options
         let library = options.removeValue(forKey: BackendFactory.libraryOption)?.text

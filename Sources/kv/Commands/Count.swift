@@ -34,8 +34,8 @@ struct Count: AsyncParsableCommand {
     private func count(_ reader: KeyReader) async throws -> Int {
         var mayHaveRedis: Bool = records.hides(under: prefix)
         if mayHaveRedis, prefix?.isEmpty ?? true {
-            // Check whether any key starts with a hash tag. Most clusters have none, and can use the faster server-side
-            // count.
+            // The keys of a Redis database start with a hash tag. Most clusters have no such key, and can use the
+            // faster server-side count.
             let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
             mayHaveRedis = !page.keys.isEmpty || page.nextCursor != nil
         }

@@ -30,7 +30,7 @@ struct Drain: AsyncParsableCommand {
             response = try await client.request(.post, path + "?plan=true")
         } catch {
             guard error.code == .outcomeUnknown else { throw error }
-            // The request is a POST, but not a write.
+            // The request is a POST, but it changes nothing, so do not report an unknown outcome.
             throw CommandFailure(.error, "the controller did not return a plan; nothing was changed, so you can retry")
         }
         let plan = try client.decode(DrainPlanDocument.self, from: response)

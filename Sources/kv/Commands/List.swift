@@ -74,7 +74,8 @@ struct List: AsyncParsableCommand {
         }
     }
 
-    /// Prints a filtered page. Omits a page that had only internal records, so that a short listing stays one document.
+    /// Prints a page from which internal records were removed. Skips the page if nothing is left and more pages follow,
+    /// so that a short listing is still a single JSON document.
     private func printJSON(_ page: KeysDocument) throws {
         guard !page.keys.isEmpty || page.nextCursor == nil || !page.incomplete.isEmpty else { return }
         let encoder: JSONEncoder = JSONEncoder()

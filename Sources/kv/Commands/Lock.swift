@@ -54,9 +54,11 @@ struct Lock: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // The default is a thread per core. Setting it after the first HTTP client was created would trap.
+        // Use one event loop instead of the default of one per core. This must come before the first HTTP client is
+        // created, because setting the count later traps.
         NIOSingletons.groupLoopCountSuggestion = 1
-        // SIGTERM is sent at 75% of the TTL, so this grace period leaves at least 10% for clock skew between nodes.
+        // SIGTERM is sent at 75% of the TTL, and SIGKILL after this grace period. That leaves at least 10% of the TTL
+        // for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
         try await child.exit {
             try await withTaskExecutorPreference(Self.executor) {
@@ -80,8 +82,8 @@ struct Lock: AsyncParsableCommand {
     private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
         let result: Result<kv_watchdog_result, any Error>
         do { result = .success(try await child.run(under: lock, on: Self.executor)) } catch { result = .failure(error) }
-        // If `kv` was paused after the command had finished in time, an expired key does not mean that the lock was
-        // lost.
+        // `kv` may have been paused past the lock's deadline after the command had finished in time. In that case, an
+        // expired key does not mean that the command lost the lock.
         let isCurrent = ContinuousClock.now < lock.deadline
         switch await lock.release() {
         case .released: break

@@ -71,8 +71,8 @@ struct MakeConfiguration: AsyncParsableCommand {
     }
 
     func run() async throws {
-        // Check the backend first. One message is clearer than an error for each process in a file that does not exist
-        // yet.
+        // Check the backend first. Otherwise an unusable backend would produce one error per process, each referring to
+        // a file that does not exist yet.
         if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
         let text = self.text
         // Never write a configuration that this binary would reject.
@@ -100,14 +100,14 @@ struct MakeConfiguration: AsyncParsableCommand {
 
     private var isVolatile: Bool { backend == "memory" }
 
-    /// The parent of the data directories. It is not `data` itself, which belongs to the built-in configuration of
-    /// `kv up`.
+    /// The directory that contains the data directories. A local cluster uses a subdirectory of `data`, because the
+    /// built-in configuration of `kv up` uses `data` itself.
     private var dataDirectory: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
 
     private var count: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
 
     func next(_ cluster: ClusterConfiguration) -> String {
-        // List all URLs, because with a single one, clients could not fail over when that node is down.
+        // List all URLs, because a client with only one node's URL cannot fail over when that node is down.
         let urls: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
         guard !hosts.isEmpty else {
             return """

@@ -2,7 +2,7 @@ import ArgumentParser
 import KVHTTP
 import KVServer
 
-/// `kv manual`: the source of the manual page that `make install` creates.
+/// `kv manual`, which prints the man page that `make install` installs.
 struct Manual: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Print the man page in roff format.", shouldDisplay: false)
@@ -74,8 +74,8 @@ struct Manual: AsyncParsableCommand {
         entries.flatMap { [".TP", "\\fB\(escaped($0.term))\\fR", escaped($0.meaning)] }
     }
 
-    /// Escapes one line for roff, which would treat a leading dot as a request, and would turn the quotes in examples
-    /// into curly quotes.
+    /// Escapes one line for roff. Otherwise roff would treat a leading dot as a formatting command, and would turn the
+    /// quotes in examples into curly quotes.
     private static func escaped(_ line: String) -> String {
         let text = line.replacing("\\", with: "\\e").replacing("-", with: "\\-").replacing("'", with: "\\(aq")
             .replacing("`", with: "\\(ga")

@@ -45,7 +45,7 @@ struct Moves: AsyncParsableCommand {
         }
     }
 
-    /// Describes one task in a sentence.
+    /// Describes the progress of one data movement, such as a drain, in a line of text.
     static func line(_ work: PartitionsDocument.Work) -> String {
         let what = work.node.map { "\(work.kind) of \(Terminal.printable($0))" } ?? work.kind
         let left = work.msLeft.map { ", about \(seconds($0)) left" } ?? ""

@@ -68,7 +68,7 @@ struct Put: AsyncParsableCommand {
 }
 
 extension CommandClient {
-    /// Prints the result of a write.
+    /// Prints the result of a write. `raw` returns the text to print in the raw output format.
     func printWritten(
         _ response: ServerResponse, _ format: OutputFormat, raw: (WriteResultDocument) -> String
     ) throws(CommandFailure) {

@@ -63,8 +63,8 @@ struct Rejoin: AsyncParsableCommand {
         Output.note("\(name) can now be started as usual, and will not create a cluster")
     }
 
-    /// Throws unless the data may be moved aside: it must belong to `name`, and the cluster must have dropped that
-    /// node. The command may be mistyped, or pasted again after the node has rejoined.
+    /// Throws unless the data may be moved aside: the data must belong to `name`, and the cluster must have dropped
+    /// that node. This protects against a command that is mistyped, or is pasted again after the node has rejoined.
     private func requireNonMember(_ directory: ExistingDirectory) async throws {
         if name == "controller" {
             guard try directory.hasJournal() else { return }

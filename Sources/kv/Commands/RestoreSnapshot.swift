@@ -77,8 +77,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
         let source = try RestoreSource(input, temporaryDirectory: directory)
         let selection = try partitions.map { try PartitionSelection($0, of: cluster.support?.partitions) }
-        // A partial restore leaves the tokens unchanged by default, because it is not a reason to change who has
-        // access.
+        // By default, a restore that is limited to a prefix or to some partitions leaves the tokens unchanged, because
+        // restoring some keys should not change who has access.
         let plan = try await SnapshotTokens(target).plan(
             source.head.tokens, choice: tokens ?? (prefix ?? partitions).map { _ in false })
         let restore = Restore(
@@ -94,8 +94,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
         guard dryRun else { throw CommandFailure(.error, "nothing was changed; to apply these changes, add --yes") }
     }
 
-    /// The prefix of the keys to restore. It is never wider than the snapshot's prefix, because the snapshot has no
-    /// information about other keys.
+    /// Returns the prefix of the keys to restore: the longer of `--prefix` and the prefix that the snapshot was saved
+    /// with. The snapshot has no information about keys outside its prefix.
     private func scope(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
         guard !replace || head.source == .cluster else {
             throw CommandFailure(

@@ -127,8 +127,8 @@ struct RunNode: AsyncParsableCommand {
         ).run()
     }
 
-    /// The options for the listeners that differ from a joined node's defaults, so that a replacement node keeps those
-    /// listeners.
+    /// Returns the command-line options for those of the node's listeners that differ from the defaults of
+    /// `kv node --join`, so that a replacement node gets the same listeners.
     private static func listeners(of node: NodeConfiguration) -> [String] {
         let all: [(option: String, address: NetworkAddress?, standard: Int?)] = [
             ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),
@@ -142,8 +142,9 @@ struct RunNode: AsyncParsableCommand {
         return options + (node.redis.first.map { ["--redis-database", $0.database] } ?? [])
     }
 
-    /// The arguments that start this node; see `NodeLaunch.arguments`. The paths are absolute, because an operator may
-    /// run the command in any directory.
+    /// Returns the arguments of `kv node` that start this node. The cluster shows them to the operator if the node is
+    /// down; see `NodeLaunch.arguments`. The paths are absolute, because the operator may run the command in any
+    /// directory.
     private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
         let directory: [String] = ["--data-dir", DataDirectory.canonicalPath(of: node.backend.path)]
         if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }

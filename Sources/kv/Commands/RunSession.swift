@@ -32,8 +32,8 @@ struct RunSession: AsyncParsableCommand {
             valueName: "key=value"))
     var words: [String] = []
 
-    /// The arguments after `--`. They come from the raw command line, because ArgumentParser allows only one list of
-    /// arguments, and does not report where the `--` was.
+    /// The command to run and its arguments, which follow `--`. They come from the raw command line, because
+    /// ArgumentParser allows only one list of arguments, and does not report where the `--` was.
     private var command: [String] { Array(RawArguments.all.drop { $0 != "--" }.dropFirst()) }
     private var entries: [String] { words.dropLast(command.count) }
     private var lifetime: Duration { .milliseconds(ttl.milliseconds) }

@@ -20,7 +20,7 @@ struct SaveSnapshot: AsyncParsableCommand {
             records, including tombstones and versions. Both can be stale and contain parts of transactions.
             """)
 
-    /// How long a page is retried while a partition is unavailable.
+    /// How long the request for a page of keys is retried while a partition is unavailable.
     private static let retryTimeout = Duration.seconds(30)
 
     @OptionGroup var target: TargetOptions
@@ -131,7 +131,8 @@ struct SaveSnapshot: AsyncParsableCommand {
         var head = head
         (head.isPointInTime, head.counter) = (true, first?.counter)
         var writer = try SnapshotWriter(head, write: output.write)
-        // `take()` releases the pages, which frees their temporary file before the next partition needs the space.
+        // `take()` drops the reference to the first partition's pages, so that their temporary file is freed before the
+        // next partition needs the space.
         try first.take()?.pages.write(to: &writer)
         for partition in 1..<support.partitions {
             let saved = writer.counts.records

@@ -61,8 +61,8 @@ struct Security: AsyncParsableCommand {
                 if try directory.makeCertificate(process, renewing: renew) {
                     Output.note("created \(file)")
                 } else if case let missing = try directory.missingHosts(of: process), !missing.isEmpty {
-                    // The certificate is kept, because it may come from another issuer or have names that the operator
-                    // still needs.
+                    // Do not replace the certificate, because it may come from another issuer or list host names that
+                    // the operator still needs.
                     Output.note(
                         "warning: \(file) is not valid for \(missing.joined(separator: ", ")), so clients cannot "
                             + "connect there; repeat this command with --renew")
@@ -168,14 +168,15 @@ struct Security: AsyncParsableCommand {
 }
 
 extension SecurityDirectory {
-    /// The configured and the invited processes.
+    /// Returns the processes that need a certificate: those in the configuration, and the nodes invited with
+    /// `kv invite`.
     func processes(of cluster: ClusterConfiguration) throws -> [Member] {
         cluster.securityMembers + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
     }
 }
 
 extension ClusterConfiguration {
-    /// All processes, with the host names at which they are reached.
+    /// The configured processes, each with the host names that its certificate must list.
     fileprivate var securityMembers: [SecurityDirectory.Member] {
         func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityDirectory.Member {
             let own = addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }

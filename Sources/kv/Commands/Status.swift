@@ -153,16 +153,17 @@ extension NodeDocument {
         !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
     }
 
-    /// The backend's name for display. A plugin chooses its own name, so it is marked to distinguish it from a built-in
-    /// backend of that name.
+    /// The backend's name for display. A plugin chooses its own name, so the backend type is added in parentheses to
+    /// distinguish the plugin from a built-in backend of that name.
     fileprivate var backendText: String {
         guard let backendName, backendName != backend else { return backend }
         return "\(backendName) (\(backend))"
     }
 
-    /// Whether the node's key count and sizes should be shown. The last report of a node that is down would suggest
-    /// that the cluster can still use that data. A controller that has just started counts a node as up before its
-    /// first report, when zeros would look like lost data.
+    /// Whether the node's key count and sizes are current enough to show. They are hidden for a node that is down,
+    /// because they would suggest that the cluster can still use that data. They are also hidden before the node's
+    /// first heartbeat to a controller that has just started: the node is then considered up, and its zeros would look
+    /// like lost data.
     fileprivate var hasCurrentMetrics: Bool { state != .down && (state != .up || lastHeartbeatMsAgo != nil) }
 
     fileprivate func text(ofSize bytes: UInt64?) -> String {

@@ -96,7 +96,7 @@ struct Transact: AsyncParsableCommand {
     }
 
     private func checkWrites(in body: [UInt8], _ redis: RedisWriteGuard) async throws {
-        // The server rejects an invalid document with a better message.
+        // Skip the checks for an invalid document. The server rejects it, with a better error message.
         guard let document = try? JSONDecoder().decode(TransactionDocument.self, from: Data(body)) else { return }
         for write in (document.then ?? []) + (document.otherwise ?? []) where write.op != "get" {
             let binary: Data? = write.encoding == nil ? nil : write.value.flatMap { Data(base64Encoded: $0) }

@@ -52,8 +52,8 @@ struct Up: AsyncParsableCommand {
         Output.note("cluster '\(cluster.name)' is stopped")
     }
 
-    /// Throws if a port of the cluster is in use. Otherwise, another cluster on that port would get the heartbeats, and
-    /// its health would be shown instead of this cluster's.
+    /// Throws if a port of the cluster is in use. Without this check, another cluster on that port would receive this
+    /// cluster's heartbeats, and the other cluster's health would be shown instead.
     private static func requireFreePorts(of cluster: ClusterConfiguration) async throws {
         var listeners: [(String, NetworkAddress?)] = [("controller", cluster.controller?.listen)]
         for node in cluster.nodes { listeners += [(node.name, node.control?.listen), (node.name, node.listen)] }

@@ -55,7 +55,8 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
         @Argument(help: "The node's name.") var name: String
 
-        /// The timeout in seconds. A leadership transfer takes seconds, unless something blocks it.
+        /// How long `waitUntil` polls, in seconds. A leadership transfer takes only a few seconds unless something
+        /// blocks it.
         private static let timeout = 60
 
         func run() async throws {
@@ -65,13 +66,15 @@ struct Upgrade: AsyncParsableCommand {
             try await waitUntil { try await client.document(node, as: NodeDocument.self).leading == 0 }
             try await refreshLeaderHints(client)
             let upgrade = try await client.document("/upgrade", as: UpgradeDocument.self)
-            // Only nodes at cluster level 5 rely on the controller to reject their clients' requests.
+            // A node that reports no level runs a binary of cluster level 5, which closes its clients' connections at
+            // shutdown, even during a request. The controller therefore rejects the node's heartbeats, which makes the
+            // node respond with 503, and its clients switch to other nodes. Wait until that happens.
             if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
                 try await waitUntil {
                     // The request is repeated, because the node's last heartbeat may have claimed leadership that other
                     // nodes had already taken over.
                     _ = try await client.request(.post, node + "/hand-over")
-                    // Any key will do, because the node no longer serves any request.
+                    // Any key will do, because a rejected node fails every request.
                     return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
                 }
                 // Give the node's clients time to notice the rejection with their next request.
@@ -89,9 +92,9 @@ struct Upgrade: AsyncParsableCommand {
                 .error, "\(name) is still a leader after \(Self.timeout) s; run `kv status` for details")
         }
 
-        /// Makes every other node discover the new leaders. A node without a replica of a partition caches the
-        /// partition's last leader, and requests that it forwards to that leader during the shutdown would get no
-        /// response.
+        /// Makes every other node discover the new leaders, by listing keys through it. A node without a replica of a
+        /// partition caches the partition's last leader. If that leader is shutting down, requests forwarded to it get
+        /// no response.
         private func refreshLeaderHints(_ client: CommandClient) async throws {
             let nodes = try await client.document("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {

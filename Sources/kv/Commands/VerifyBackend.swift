@@ -79,11 +79,11 @@ struct VerifyBackend: AsyncParsableCommand {
             summary.add(result)
         }
         Output.line(summary.text)
-        // The results were already printed.
+        // The message is empty, because the failed cases were already printed.
         if summary.failed > 0 { throw CommandFailure(.error, "") }
     }
 
-    /// The selected backend and its options, which include a plugin's library.
+    /// Returns the factory of the selected backend and the backend's options, which include a plugin's library.
     private func backend() throws -> (BackendFactory, [String: OptionValue]) {
         guard let type = type ?? (plugin == nil ? nil : "plugin") else {
             throw ValidationError("specify a backend type, or a shared library with --plugin")

@@ -8,7 +8,7 @@ import KVServer
 import Synchronization
 import UnixSignals
 
-/// Runs the steps of a comparison in child processes, one at a time.
+/// Runs the steps of `kv backend compare` in child processes, one at a time.
 struct CompareRunner: Sendable {
     let backends: [CompareSelection.Backend]
     let plan: ComparePlan
@@ -42,7 +42,9 @@ struct CompareRunner: Sendable {
         }
     }
 
-    /// Checks the plugins' durability, and rejects bad libraries and options before the long work starts.
+    /// Creates the test data and a directory for each backend, and checks that each plugin is durable. Rejects bad
+    /// libraries and options before the long measurements start.
+    /// - Returns: one result row per backend, without measurements yet.
     private func prepare(in workspace: String) async throws -> [CompareRow] {
         var rows = try backends.map { CompareRow(try $0.candidate) }
         do {
@@ -83,8 +85,8 @@ struct CompareRunner: Sendable {
         switch outcome.result {
         case .inspected(let secrets): return secrets
         case .failed: throw failure(index, outcome)
-        // The plugin has crashed, so treat all options as secret. The durability check reports the crash without ending
-        // the comparison.
+        // The plugin has crashed, so treat all its options as secret. The durability check, which runs next, reports
+        // the crash without aborting the comparison.
         default: return Set(try backends[index].candidate.options.keys)
         }
     }
@@ -122,8 +124,8 @@ struct CompareRunner: Sendable {
                     } else if rows[index].durability.isKnownDurable {
                         throw failure(index, outcome)
                     } else {
-                        // The recommendation does not depend on this backend, so the remaining backends are still worth
-                        // measuring.
+                        // A backend that is not known to be durable is never recommended, so record its failure and
+                        // continue with the other backends.
                         (rows[index].samples, rows[index].failure) = ([:], outcome.reason)
                     }
                 }
@@ -141,7 +143,8 @@ struct CompareRunner: Sendable {
     ) async throws -> Outcome {
         try Task.checkCancellation()
         onProgress(0)
-        // The durability check creates its own subdirectories, and a crash must not leave them in the measured store.
+        // The durability check creates its own subdirectories. Run it outside the directory of the measured store, so
+        // that a crash cannot leave them there.
         let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
         let job = CompareWorker.Job(
             backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
@@ -165,12 +168,13 @@ struct CompareRunner: Sendable {
         return Outcome(termination: termination, result: state.result, lastLine: state.lastLine)
     }
 
-    /// The messages that a running child has sent.
+    /// The result message of a running child process, and the last line of its other output.
     private final class Reports: Sendable {
         let state = Mutex<(result: CompareWorker.Message?, lastLine: String?)>((nil, nil))
     }
 
-    /// The result of a child. It is valid only if the child also exited cleanly.
+    /// How a child process exited and what it reported. Its metrics or durability result count only if it exited
+    /// cleanly.
     private struct Outcome {
         let termination: ChildProcess.Termination
         let result: CompareWorker.Message?
@@ -184,7 +188,7 @@ struct CompareRunner: Sendable {
             if termination == .status(0), case .checked(let durability) = result { durability } else { nil }
         }
 
-        /// Why there is no valid result.
+        /// A description of the failure, for use when there is no valid result.
         var reason: String {
             if case .failed(let message) = result { return message }
             return "its process \(termination)" + (lastLine.map { ": \($0)" } ?? "")
@@ -192,7 +196,7 @@ struct CompareRunner: Sendable {
     }
 }
 
-/// Prints a line per phase on standard error, and a progress bar if that is a terminal. Thread-safe.
+/// Prints one line per phase on standard error, and a progress bar if standard error is a terminal. Thread-safe.
 private final class CompareProgress: Sendable {
     private let bar = Mutex(ProgressBar())
 

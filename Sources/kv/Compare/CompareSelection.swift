@@ -25,8 +25,9 @@ enum CompareSelection {
     static let maximumBackends = 16
     private static let maximumNameLength = 32
 
+    /// Returns the backends that the command's arguments select.
     /// - Parameters:
-    ///   - types: comma-separated; `nil` for all durable backends that are installed.
+    ///   - types: comma-separated backend types; `nil` for all durable backends that are installed.
     ///   - options: each in the form `backend.name=value`.
     static func backends(types: String?, plugins: [String], options: [String]) throws -> [Backend] {
         var backends = try (types.map { $0.split(separator: ",").map(String.init) } ?? installed).map { type in
@@ -37,7 +38,8 @@ enum CompareSelection {
         }
         for library in plugins {
             guard !library.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
-            // Make the path absolute, because a node would resolve a relative path from its own working directory.
+            // Make the path absolute, because the suggested configuration includes it, and a node would resolve a
+            // relative path from its own working directory.
             let absolute = library.contains("/") ? URL(filePath: library).path : library
             let name = name(of: library, avoiding: backends.map(\.name))
             backends.append(Backend(name: name, type: "plugin", library: absolute))
@@ -49,7 +51,7 @@ enum CompareSelection {
         return backends
     }
 
-    /// The durable types that need no library setting and work on this machine.
+    /// The durable backend types, other than plugins, that are installed on this machine.
     static var installed: [String] {
         BackendRegistry.standard.filter { !$0.loadsLibrary && $0.type != "memory" }.map(\.type)
             .filter { BackendRegistry.isInstalled(type: $0) }

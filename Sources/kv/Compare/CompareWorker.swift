@@ -31,11 +31,11 @@ enum CompareWorker {
         case failed(String)
     }
 
-    /// The timeout for inspecting a plugin. If the plugin hangs, SIGALRM then terminates the process.
+    /// The timeout for inspecting a plugin. If the plugin hangs for this long, SIGALRM terminates the process.
     static let inspectionTimeoutSeconds: UInt32 = 60
 
     private static let flag = "--backend-compare-worker"
-    /// The prefix of each message, which distinguishes it from a plugin's own output.
+    /// The prefix of each message line, which distinguishes the messages from anything that a plugin prints.
     private static let prefix = "kv-compare:"
 
     static func arguments(for job: Job) throws -> [String] {
@@ -48,7 +48,7 @@ enum CompareWorker {
         return try? JSONDecoder().decode(Message.self, from: Data(line.dropFirst(prefix.count).utf8))
     }
 
-    /// Runs the job and exits if the arguments contain one; returns otherwise.
+    /// If `arguments` contain a job, runs the job and exits the process. Otherwise does nothing.
     static func runIfAsked(_ arguments: [String]) {
         guard arguments.count == 3, arguments[1] == flag else { return }
         do {

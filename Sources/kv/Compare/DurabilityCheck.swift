@@ -4,12 +4,13 @@ import KVBackends
 import KVConformance
 import KVProtocols
 
-/// Runs the conformance suite's power-cut case on a plugin. This loads the plugin, so only a `CompareWorker` process
-/// may do it.
+/// Runs the conformance suite's power-cut case on a plugin. The check loads the plugin, so it may run only in a
+/// `CompareWorker` child process.
 enum DurabilityCheck {
-    /// The timeout of the check. If the plugin hangs, SIGALRM then terminates the process.
+    /// The timeout of the check. If the plugin hangs for this long, SIGALRM terminates the process.
     static let timeoutSeconds: UInt32 = 600
 
+    /// Runs the check on `candidate`.
     /// - Parameter directory: an existing directory on the disk to test.
     static func run(_ candidate: CompareCandidate, in directory: String) throws -> CompareDurability {
         alarm(timeoutSeconds)

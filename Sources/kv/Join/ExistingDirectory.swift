@@ -4,7 +4,8 @@ import KVSecurity
 import KVServer
 import KVStorage
 
-/// The data directory of a stopped process that returns to an existing cluster. The directory may be empty or missing.
+/// The data directory of a stopped node or controller that is about to rejoin an existing cluster. The directory may be
+/// empty or missing.
 struct ExistingDirectory {
     /// The absolute path.
     let path: String

@@ -6,7 +6,7 @@ import KVProtocols
 /// The file that `kv invite` writes and `kv node --join` reads.
 struct InvitationFile: Codable {
     struct Credentials: Codable {
-        /// The CA certificate. All three fields are in PEM format.
+        /// The CA certificate. Like the node's `certificate` and `key`, it is in PEM format.
         var ca: String
         var certificate: String
         var key: String

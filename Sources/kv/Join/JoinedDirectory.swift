@@ -27,7 +27,8 @@ struct JoinedDirectory {
                 text: files.read(Self.configurationName), source: "\(files.path)/\(Self.configurationName)"))
     }
 
-    /// Points the configuration at this directory, which may have been moved or mounted elsewhere.
+    /// Returns the configuration with its paths set to this directory, which may have been moved or mounted elsewhere
+    /// since the configuration was saved.
     func relocated(_ configuration: JoinConfiguration) -> JoinConfiguration {
         var configuration = configuration
         configuration.set(dataDirectory: path, securityDirectory: files.path)
@@ -50,10 +51,10 @@ struct JoinedDirectory {
         }
     }
 
-    /// Creates the directory with the mode that a node requires.
+    /// Creates the directory with mode 0700, which a node requires.
     func create() throws {
         for directory in [path, "\(path)/.kv", files.path] { try SecurityDirectory(path: directory).create() }
-        // The root of a volume may belong to another user.
+        // Change the mode only if necessary, because the directory may be the root of a volume that another user owns.
         if try SystemDisk().permissions(ofDirectory: path) != 0o700 {
             try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: path)
         }
@@ -64,8 +65,8 @@ struct JoinedDirectory {
         try files.write(configuration.text, to: Self.configurationName)
     }
 
-    /// Saves the node's credentials, configuration and enrollment. The enrollment is written last, so an interrupted
-    /// join starts over.
+    /// Saves the node's credentials, its configuration and its `Enrollment`, the file that marks the node as joined.
+    /// That file is written last, so an interrupted join starts over.
     func enroll(_ invitation: InvitationFile, _ configuration: JoinConfiguration) throws {
         try invitation.install(in: files)
         try save(configuration)
@@ -74,7 +75,8 @@ struct JoinedDirectory {
         try files.write(String(decoding: JSONEncoder().encode(enrollment), as: UTF8.self), to: Enrollment.fileName)
     }
 
-    /// Copies the cluster's tokens and any enrollment to the target of a backend conversion. Idempotent.
+    /// Copies the cluster's tokens to the target directory of a backend conversion. For a joined node, also copies the
+    /// credentials, the `Enrollment` and the configuration, updated to the new backend. Idempotent.
     func copy(to target: JoinedDirectory, backend: String, options: [String: OptionValue]) throws {
         let tokens = TokenReplica.path(inDataDirectory: target.path)
         if try TokenReplica.read(tokens) == nil {

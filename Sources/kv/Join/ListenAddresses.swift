@@ -6,14 +6,15 @@ import NIOPosix
 struct ListenAddresses {
     private static let fallbackPortCount = 500
 
-    /// The addresses of other nodes. They stay reserved while those nodes are down.
+    /// The addresses of other nodes. They stay reserved even while those nodes are down.
     let taken: Set<String>
 
     static func address(host: String, port: Int) -> NetworkAddress? {
         NetworkAddress(host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)")
     }
 
-    /// This machine's address on the route to `server`. Connecting a UDP socket sends nothing.
+    /// Returns this machine's address on the route to `server`. Finds it by connecting a UDP socket, which sends
+    /// nothing.
     static func localHost(towards server: NetworkAddress) async throws -> String {
         if server.isLoopback { return server.host }
         let channel = try await DatagramBootstrap(group: MultiThreadedEventLoopGroup.singleton)

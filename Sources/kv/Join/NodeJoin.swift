@@ -11,10 +11,10 @@ import KVStorage
 /// Produces the configuration for `kv node --join`. Everything is checked before the cluster or the data directory
 /// changes.
 struct NodeJoin {
-    /// How long to wait for a cluster that is starting or failing over.
+    /// How long requests are retried while the cluster is starting or failing over.
     private static let retryTimeout = Duration.seconds(15)
 
-    /// Comma-separated URLs, or the path of an invitation.
+    /// The argument of `--join`: comma-separated URLs, or the path of an invitation file.
     let source: String
     let directory: JoinedDirectory
     let overrides: Overrides
@@ -52,7 +52,8 @@ struct NodeJoin {
         return cluster
     }
 
-    /// The invitation file in `source`, if it is for the same node and cluster but has a different ticket.
+    /// Returns the invitation file that `source` names if it invites the same node into the same cluster again, with a
+    /// ticket other than the saved `ticket`. Returns `nil` otherwise.
     private func renewal(of ticket: JoinTicket) throws -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
         let file: InvitationFile = try InvitationFile.read(source)
@@ -61,7 +62,8 @@ struct NodeJoin {
         return try directory.configuration().nodeName == file.cluster.name ? file : nil
     }
 
-    /// Rejoins as a new member with the saved settings. The controller has agreed to discard the old data.
+    /// Rejoins as a new member with the saved settings. The old data is moved aside once the controller has confirmed
+    /// the new invitation, which means that the cluster has agreed to discard that data.
     private func renew(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let existing = ExistingDirectory(path: directory.path)
         try existing.check()
@@ -76,7 +78,7 @@ struct NodeJoin {
         return cluster
     }
 
-    /// Has the controller check the invitation, and updates it with the cluster's current settings.
+    /// Validates the invitation with the controller, and returns it updated with the cluster's current settings.
     private func confirm(_ file: InvitationFile) async throws -> InvitationFile {
         let (name, ticket) = (file.cluster.name, try file.cluster.ticket())
         guard overrides.node ?? name == name else {
@@ -90,8 +92,8 @@ struct NodeJoin {
         return invitation
     }
 
-    /// Restarts a node that has already joined. Service managers repeat the same command, so this must work without the
-    /// controller and without the invitation.
+    /// Returns the configuration of a node that has already joined. Service managers restart a node with the same
+    /// `--join` command, so this must work without the controller and without the invitation file.
     private func resume(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
         var problem: String?
         if let urls {
@@ -115,7 +117,7 @@ struct NodeJoin {
         let cluster = try applyFlags(to: &configuration)
         if configuration.text != saved {
             try Self.checkBackend(of: configuration)
-            // Fails if the node is running.
+            // Taking the lock fails if the node is running.
             let claim = try DataDirectory.exclusiveLock(directory.path)
             defer { claim.release() }
             try directory.save(configuration)
@@ -125,15 +127,15 @@ struct NodeJoin {
 
     private func applyFlags(to configuration: inout JoinConfiguration) throws -> ClusterConfiguration {
         configuration.set(node: "weight", to: weight)
-        // Passing only the same plugin again keeps the saved options, as does passing only the same backend type.
+        // Keep the saved backend options if the command line only repeats the saved plugin library or backend type.
         let saved: [String: OptionValue] =
             configuration.backendLibrary.map { [BackendFactory.libraryOption: .string($0)] } ?? [:]
         if !backendOptions.isEmpty, backendOptions != saved { configuration.set(backendOptions: backendOptions) }
         return try configuration.apply(overrides, knownBackends: BackendRegistry.standard)
     }
 
-    /// Throws if the backend cannot start with these settings. They must not be saved, because every later start would
-    /// use them.
+    /// Throws if the backend cannot start with these settings. Invalid settings must not be saved, because every later
+    /// start would use them.
     private static func checkBackend(of configuration: JoinConfiguration) throws {
         _ = try BackendCheck.load(
             text: configuration.text, source: "(the node's new configuration)", knownBackends: BackendRegistry.standard,
@@ -164,7 +166,8 @@ struct NodeJoin {
             }
             guard let address else { continue }
             configuration.set(node: prefix + "listen", to: address.description)
-            // A certificate is valid only for the invitation's host.
+            // Advertise `host` instead of a wildcard address, and instead of any host other than the invitation's,
+            // because the certificate is valid only for the invitation's host.
             guard address.isWildcard || invitation.host != nil && address.host != host else { continue }
             configuration.set(
                 node: prefix + "advertise", to: ListenAddresses.address(host: host, port: address.port)?.description)
@@ -184,8 +187,8 @@ struct NodeJoin {
         return (configuration, cluster)
     }
 
-    /// The backend to use without `--backend`. This is the cluster's backend, if this machine can use it without
-    /// further settings.
+    /// Returns the backend type to use without `--backend`. Prefers the cluster's type, if that is not a plugin, is
+    /// installed on this machine and accepts the given options.
     static func defaultBackend(
         cluster: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
     ) -> String {
@@ -230,7 +233,7 @@ struct NodeJoin {
             return try await Retry(for: retryTimeout).run(
                 explanation: { $0 }, { try await client.document(target, as: JoinDocument.self) })
         } catch let failure as CommandFailure {
-            // The invitation supplies the CA, so the usual advice does not apply.
+            // The invitation supplies the CA, so replace the usual advice to set KV_CA.
             let cause = failure.message.replacing(
                 "set KV_CA to the cluster's ca.crt", with: "the invitation may be for another cluster")
             throw CommandFailure(.error, "cannot join: \(cause)")

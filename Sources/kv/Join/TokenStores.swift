@@ -6,12 +6,13 @@ import KVDocuments
 import KVProtocols
 import KVSecurity
 
-/// The storage in which `kv security` manages tokens.
+/// The tokens that `kv security` manages, either through the admin API or in a local file.
 protocol TokenStore {
     func list() async throws -> [TokensDocument.Token]
     /// Creates a token and prints it.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
-    /// - Parameter id: selects one of the tokens with this name.
+    /// Revokes the tokens with this name.
+    /// - Parameter id: selects one of these tokens.
     func revoke(_ name: String, id: String?) async throws
     func backup() async throws -> TokenLedger
     /// Merges a backup into the tokens, and returns the number of valid tokens afterwards.
@@ -74,7 +75,8 @@ struct ClusterTokens: TokenStore {
         try await awaitProcesses(document)
     }
 
-    /// Waits until the controller can list the tokens. A new cluster needs a few heartbeats to collect them.
+    /// Waits until the controller can list the tokens. In a new cluster, the controller first has to collect them from
+    /// a few heartbeats.
     private func waitUntilTokensAreCollected() async throws {
         _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
     }
@@ -119,7 +121,8 @@ private struct LocalTokens: TokenStore {
         }
     }
 
-    /// The file's tokens, and those that this machine's processes have received from the cluster.
+    /// Returns the valid tokens: those in `file`, merged with those that this machine's processes have received from
+    /// the cluster.
     private func valid(with file: TokenFile) -> [TokenLedger.Token] {
         received(with: file)?.tokens ?? file.entries.map(\.token)
     }
@@ -201,8 +204,8 @@ private struct LocalTokens: TokenStore {
         try await confirm(revocationOf: old)
     }
 
-    /// Warns unless a process on this machine picks up the revocation. A revocation in a file that no running process
-    /// reads must not look like a success.
+    /// Waits briefly for a process on this machine to pick up the revocation, and prints a warning if none does. A
+    /// revocation in a file that no running process reads must not look like a success.
     private func confirm(revocationOf tokens: [TokenLedger.Token]) async throws {
         guard let fingerprint = tokens.first?.fingerprint else { return }
         for _ in 0..<30 {

@@ -1,15 +1,16 @@
 import KVClient
 import KVProtocols
 
-/// A lock or a session, without which a `GuardedCommand` must not run.
+/// A lock or a session that must stay held for as long as a `GuardedCommand` runs.
 protocol CommandLease: Sendable {
-    /// When the command is stopped, unless the lease is renewed first.
+    /// The time at which the command is stopped, unless the lease is renewed first.
     var deadline: ContinuousClock.Instant { get }
     var overdueError: StoreError { get }
     /// The values for `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves those variables unchanged.
     var fencing: (token: String, owner: String)? { get }
 
-    /// Keeps renewing the lease. Returns the reason when the lease is lost, or `nil` if the task is cancelled.
+    /// Renews the lease until it is lost or the task is cancelled. Returns the reason for the loss, or `nil` after a
+    /// cancellation.
     func keep(onRenewal: @escaping @Sendable () -> Void) async -> StoreError?
 }
 

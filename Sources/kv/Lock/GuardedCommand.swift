@@ -8,8 +8,8 @@ import KVServer
 import KVSystem
 import Synchronization
 
-/// The command of `kv lock` or `kv session`, which runs under a watchdog process. This class takes over the signal
-/// handling of the `kv` process.
+/// The user's command in `kv lock` or `kv session`. It runs under a watchdog process, which stops it if its lease is
+/// not renewed in time. This class takes over the signal handling of the `kv` process.
 final class GuardedCommand: Sendable {
     private struct State {
         var isStarted = false
@@ -78,7 +78,8 @@ final class GuardedCommand: Sendable {
         return result
     }
 
-    /// Exits with the status of the command, which `body` runs, or throws the exit code for a lost lease.
+    /// Calls `body`, which runs the command, and then exits the process with the command's status. Throws the exit code
+    /// for a lost lease instead if the lease was lost.
     func exit(after body: () async throws -> kv_watchdog_result) async throws {
         let result: kv_watchdog_result
         do {
@@ -89,7 +90,8 @@ final class GuardedCommand: Sendable {
             throw ExitCode(Self.lostStatus)
         }
         if result.signal == SIGINT { kv_signals_exit(SIGINT) }
-        // Returning would start another thread, only to exit on the main actor. No output is buffered.
+        // Exit directly. Returning would start another thread just to exit on the main actor, and there is no buffered
+        // output to flush.
         _exit(result.signal == 0 ? result.code : 128 + result.signal)
     }
 

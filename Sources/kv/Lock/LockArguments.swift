@@ -1,9 +1,9 @@
 import ArgumentParser
 
 extension Lock {
-    /// Parses a simple, valid command line without ArgumentParser. Its reflection is a large part of the startup time,
-    /// which limits how fast short commands can hand over a lock. Returns `nil` for any other command line, which
-    /// ArgumentParser then handles.
+    /// Parses a simple, valid `kv lock` command line without ArgumentParser, whose reflection takes a large part of the
+    /// startup time. That time limits how fast a lock can pass from one short command to the next. Returns `nil` for
+    /// any other command line, which ArgumentParser then handles.
     static func parsePlain(_ arguments: [String]) -> Lock? {
         var arguments = arguments
         if arguments.count > 2, arguments[0] == "--url" {

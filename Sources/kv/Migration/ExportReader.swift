@@ -1,7 +1,8 @@
 import KVHTTP
 import KVSystem
 
-/// Reads a sequence of exports: Consul's array, etcd's response with its `kvs` array, or the objects of `kv export`.
+/// Reads the entries of one or more concatenated JSON exports: Consul's array, etcd's response with its `kvs` array, or
+/// the objects of `kv export`.
 struct ExportReader: ImportSource {
     private enum ParserState { case topLevel, array, etcdResponse, etcdEntries }
 

@@ -2,7 +2,8 @@ import KVHTTP
 import KVProtocols
 import KVSystem
 
-/// One entry of an export file. Its fields identify its format, so entries that were extracted with jq also work.
+/// One entry of an export file. The entry's fields identify the format, so entries that were extracted from an export
+/// with jq can also be imported.
 struct ExportRecord {
     enum Format { case kv, etcd, consul }
 
@@ -16,13 +17,14 @@ struct ExportRecord {
     private var expiresAt: UInt64 = 0
     private var hasFlags = false
     private var hasLease = false
-    /// Consul Enterprise's namespace and partition, unless they are the defaults.
+    /// Descriptions of the entry's Consul Enterprise namespace and partition, for warnings. Default values are omitted.
     private var scopes: [String] = []
     private var problem: String?
 
     var hasKey: Bool { key != nil }
 
-    /// - Parameter format: the format to assume if no field identifies it.
+    /// Parses the next JSON object.
+    /// - Parameter format: the format to assume if no field identifies the format.
     init(_ json: inout JSONScanner, assuming format: Format?) throws(JSONError) {
         self.format = format
         try json.object { (name, json) throws(JSONError) in
@@ -32,7 +34,8 @@ struct ExportRecord {
             do throws(JSONError) {
                 try read(name, &json)
             } catch {
-                // A field of the wrong type affects only this entry, but a syntax error is thrown again here.
+                // Skip the field, because a value of the wrong type fails only this entry. If the error was a syntax
+                // error, skipping throws it again.
                 json = start
                 _ = try json.skipValue()
                 problem = "the field \"\(name.prefix(64))\" is invalid: \(error.message)"
@@ -40,7 +43,8 @@ struct ExportRecord {
         }
     }
 
-    /// - Parameter leaseExpiry: the expiry time for keys with an etcd lease, or 0.
+    /// Converts the record into an entry to import, or into a failure that names the entry's `number` and `line`.
+    /// - Parameter leaseExpiry: the expiry time for keys with an etcd lease, or 0 if they do not expire.
     func item(number: Int, line: Int, leaseExpiry: UInt64) -> ImportItem {
         let decodedKey = format == .etcd ? key.flatMap(Base64.decode) : key
         func failure(_ reason: String) -> ImportItem {
@@ -83,7 +87,8 @@ struct ExportRecord {
         case "encoding": encoding = String(decoding: try json.string(), as: UTF8.self)
         case "expires_at":
             let time = try json.integer()
-            // Reject a time in seconds, because the entry would silently be skipped as expired.
+            // Reject a time that is in seconds. Read as milliseconds, it would be in the past, and the entry would
+            // silently be skipped as expired.
             guard time >= 100_000_000_000 else { throw json.error("expected milliseconds since 1970") }
             expiresAt = UInt64(time)
         case "flags": hasFlags = try json.double() != 0

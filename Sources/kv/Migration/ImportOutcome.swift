@@ -1,4 +1,4 @@
-/// The results for some entries of an import.
+/// The result of importing a batch of entries.
 struct ImportOutcome: Sendable {
     var written = 0
     var present = 0

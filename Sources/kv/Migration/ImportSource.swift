@@ -4,7 +4,7 @@ import KVProtocols
 struct ImportEntry: Hashable, Sendable {
     var key: Key
     var value: [UInt8]
-    /// In milliseconds since 1970; 0 if the key does not expire.
+    /// The expiry time in milliseconds since 1970; 0 if the key does not expire.
     var expiresAt: UInt64 = 0
 
     var size: Int { key.bytes.count + value.count }
@@ -13,7 +13,7 @@ struct ImportEntry: Hashable, Sendable {
 enum ImportItem: Sendable {
     /// An entry to import. `warning` describes any of its metadata that is not imported.
     case entry(ImportEntry, warning: String?)
-    /// Names data that cannot be imported, and gives the reason.
+    /// A message that names the data that cannot be imported, and gives the reason.
     case failure(String)
 }
 

@@ -3,7 +3,7 @@ import KVHTTP
 import KVProtocols
 import KVSystem
 
-/// Writes entries that share a slot.
+/// Writes the entries of an import or a restore to the cluster, in batches whose keys share a slot.
 ///
 /// Every write is conditional on its key being absent or still having the version just read. After an unknown outcome
 /// the keys are read again, and a delayed write cannot replace another client's newer value. `replaceUnreadable` is the
@@ -15,8 +15,8 @@ struct ImportWriter: Sendable {
         /// Whether an earlier attempt had an unknown outcome.
         var isInDoubt = false
 
-        /// Whether the key was written or deleted since it was read. Versions are not compared, because a failover can
-        /// change the version without a write.
+        /// Whether `stored`, the key's current state, shows that the key was written or deleted since `replacing` was
+        /// read. Versions are not compared, because a failover can change the version without a write.
         func isOutdated(by stored: Entry?) -> Bool {
             guard let stored else {
                 return replacing.map { $0.expiresAt ?? .max > Clocks.wallMilliseconds() } ?? false
@@ -31,8 +31,8 @@ struct ImportWriter: Sendable {
         case rejected(String)
     }
 
-    /// The difference up to which two expiry times count as equal. They are sent as TTLs, so latency shifts them
-    /// slightly.
+    /// The largest difference at which two expiry times count as equal. Expiry times are sent as TTLs, so latency
+    /// shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
     /// A hundred years in milliseconds, the longest TTL that servers accept.
     static let maximumTTLMilliseconds: UInt64 = 3_153_600_000_000
@@ -41,11 +41,12 @@ struct ImportWriter: Sendable {
     let overwrites: Bool
     let isDryRun: Bool
     var purpose = WritePurpose.importing
-    /// Whether single entries are sent with their expiry times instead of TTLs.
+    /// Whether a write of a single entry sends the absolute expiry time instead of a TTL.
     var isExpiryExact = false
 
-    /// Whether a stored expiry time matches the time that a restore has written or would write. Clock skew shifts an
-    /// expiry that is sent as a TTL, so in that case only its presence is compared.
+    /// Whether the expiry time `stored` in the cluster matches the time `saved` in a snapshot. Unless `isExact`, the
+    /// restore sends the expiry as a TTL, which clock skew shifts, so this only compares whether the key expires at
+    /// all.
     static func isRestored(_ saved: UInt64, as stored: UInt64, isExact: Bool) -> Bool {
         isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
     }
@@ -68,8 +69,8 @@ struct ImportWriter: Sendable {
     private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
         let deadline = ContinuousClock.now + purpose.retryTimeout
         var writes = all
-        // A restore that overwrites must read first. Otherwise it could not distinguish an old value from a value that
-        // another client wrote after its own attempt.
+        // A restore that overwrites must read first. Otherwise, after an unknown outcome, it could not distinguish the
+        // key's old value from a value that another client wrote after the restore's write.
         var needsRead = isDryRun || rewritesEqualValues
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
@@ -87,7 +88,8 @@ struct ImportWriter: Sendable {
         try await writeSeparately(writes, "another client keeps changing it", &outcome)
     }
 
-    /// Moves the entries that need no write from `writes` to `outcome`, and sends the rest.
+    /// Makes one attempt to send `writes`. Entries that need no write are first removed from `writes` and counted in
+    /// `outcome`.
     private func attempt(
         _ writes: inout [Write], needsRead: Bool, _ outcome: inout ImportOutcome
     ) async throws -> Attempt {
@@ -124,7 +126,8 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// Writes the entries separately, so that one failing entry does not affect the rest.
+    /// Retries a failed batch one entry at a time, so that one failing entry does not affect the rest. A batch of one
+    /// entry is recorded as failed with `reason`.
     private func writeSeparately(_ writes: [Write], _ reason: String, _ outcome: inout ImportOutcome) async throws {
         guard writes.count > 1 else {
             return outcome.failures += writes.map { "\(ImportReport.quoted($0.entry.key.bytes)): \(reason)" }
@@ -137,8 +140,8 @@ struct ImportWriter: Sendable {
         var needed: [Write] = []
         for (var write, stored) in zip(writes, try await read(writes)) {
             if rewritesEqualValues, write.isInDoubt, write.isOutdated(by: stored) {
-                // The change is either this writer's own, or another client's. Another client's change may have come
-                // after this writer's write, so it must be kept.
+                // The key has changed, either through this writer's earlier attempt or through another client. Do not
+                // write again, because another client's change may have come after that attempt and must be kept.
                 if stored?.value == write.entry.value {
                     outcome.written += 1
                 } else {

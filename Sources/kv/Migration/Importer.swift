@@ -1,9 +1,10 @@
 import KVProtocols
 
-/// Streams a source into a cluster.
+/// Streams the entries of an `ImportSource` into a cluster.
 ///
 /// Only a transaction can write several keys conditionally, and its keys must share a slot. Entries are therefore
-/// buffered by slot. When the buffer is full, the slots are flushed round-robin, so each has had a whole round to fill.
+/// buffered by slot. When the buffer is full, the slots are flushed round-robin, which gives each slot as much time as
+/// possible to collect entries.
 struct Importer {
     private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportOutcome), any Error>
 
@@ -14,7 +15,8 @@ struct Importer {
     private let report: ImportReport
     private var buffer = SlotBuffer()
     private var turn = 0
-    /// The bytes in flight, by slot. A slot has one request at a time, which keeps duplicate keys in order.
+    /// The size of the request in flight for each slot. A slot has at most one request in flight, so that entries with
+    /// the same key are written in order.
     private var inFlight: [Int: Int] = [:]
 
     /// Imports all entries of the source. If the source fails, the entries before the failure are still written.
@@ -62,8 +64,8 @@ struct Importer {
     }
 
     private mutating func flushNextSlot(_ requests: inout Requests) async throws {
-        // Neighboring slots share a partition, which batches their transactions. Alternating between several slot
-        // ranges spreads the load.
+        // Neighboring slots belong to one partition, which can batch their transactions. Alternate between several slot
+        // ranges, so that the load is still spread over several partitions.
         let ranges = 4
         let slot = (turn % ranges) * (Slot.count / ranges) + turn / ranges
         turn = (turn + 1) % Slot.count

@@ -2,7 +2,8 @@ import KVHTTP
 
 /// Splits JSON text of any length into values that `JSONScanner` parses one at a time.
 struct JSONStream {
-    /// The size limit of one JSON value. It fits the largest value that a cluster can accept, in base64.
+    /// The size limit of one JSON value, in bytes. It is enough for the base64 form of the largest value that a cluster
+    /// can accept.
     private static let maximumValueLength = 100 << 20
 
     private let name: String
@@ -16,8 +17,8 @@ struct JSONStream {
         self.name = name
     }
 
-    /// Returns the next character without consuming it, or `nil` at the end. Skips white space and byte order marks,
-    /// which concatenated files also have in the middle.
+    /// Returns the next character without consuming it, or `nil` at the end. Skips whitespace and byte order marks. A
+    /// byte order mark can appear in the middle of the input if files were concatenated.
     mutating func peek() throws -> Unicode.Scalar? {
         while let next = try byte(at: 0) {
             if next == 0xEF, try byte(at: 1) == 0xBB, try byte(at: 2) == 0xBF {
@@ -42,7 +43,7 @@ struct JSONStream {
         guard try accept(character) else { throw failure("invalid JSON: expected '\(character)'") }
     }
 
-    /// The name of the first field of the object that `peek` found. Consumes nothing.
+    /// Returns the name of the first field of the object at which `peek` has stopped. Consumes nothing.
     mutating func peekFieldName() throws -> String {
         var name: [UInt8] = []
         var quotes = 0
@@ -53,7 +54,7 @@ struct JSONStream {
         return String(decoding: name, as: UTF8.self)
     }
 
-    /// Consumes the next value.
+    /// Consumes the next JSON value, and returns the result of calling `parse` on it.
     mutating func value<Value>(_ parse: (inout JSONScanner) throws -> Value) throws -> Value {
         guard try peek() != nil else { throw truncation }
         let (length, lines) = try measureValue()

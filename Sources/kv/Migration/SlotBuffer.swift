@@ -1,7 +1,7 @@
 import KVProtocols
 
-/// Groups entries by slot. The entries are packed into linked blocks within one allocation, so that memory use does not
-/// depend on the allocator's overhead or fragmentation.
+/// Buffers the entries of an import, grouped by slot. Each slot's entries are packed into a linked list of blocks
+/// within one allocation, so that memory use does not depend on the allocator's overhead or fragmentation.
 struct SlotBuffer {
     private struct Chain {
         var first = 0
@@ -25,7 +25,8 @@ struct SlotBuffer {
 
     var isFull: Bool { storage.count - free.count * Self.blockSize >= Self.capacity }
 
-    /// Whether the slot has enough entries for a transaction, which is limited to 128 keys and 1 MiB.
+    /// Whether the slot has enough entries to be flushed as one transaction. A transaction is limited to 128 keys and 1
+    /// MiB.
     func isFull(_ slot: Int) -> Bool { chains[slot].entries >= 128 || chains[slot].bytes >= 128 << 10 }
 
     mutating func add(_ entry: ImportEntry, to slot: Int) {

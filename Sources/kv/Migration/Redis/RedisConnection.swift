@@ -21,7 +21,7 @@ struct RedisConnection: Sendable {
     /// Thrown when a write may or may not take effect.
     struct OutcomeUnknown: Error {}
 
-    /// An error reply, or a reply of the wrong form.
+    /// Thrown for an error reply, or for a reply of the wrong form.
     struct Rejection: Error {
         let message: String
     }
@@ -39,7 +39,7 @@ struct RedisConnection: Sendable {
         let connection: RedisConnection
         do {
             let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
-            // A certificate for an IP address is checked against the socket's address.
+            // Pass no server name for an IP address. The certificate is then checked against the socket's address.
             let name = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
             // Keep a reference to the handler now, because a failed handshake removes it from the channel.
             connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -70,16 +70,18 @@ struct RedisConnection: Sendable {
     /// Runs the commands atomically and returns their replies.
     func transaction(_ commands: [RedisCommand]) async throws -> [Reply] {
         let replies = try await call([RedisCommand("MULTI")] + commands + [RedisCommand("EXEC")])
-        // An error while queueing explains more than the EXECABORT that follows it.
+        // Throw the first error, because an error from queueing a command explains more than the EXECABORT that follows
+        // it.
         for reply in replies { try reply.requireSuccess() }
         let results = try replies[replies.count - 1].items()
         guard results.count == commands.count else { throw Reply.unexpected }
         return results
     }
 
-    /// Returns a reply for each command. Repeats the commands after a `LOADING` or `ABORTED` error, which means that
-    /// they were not applied. The commands must therefore be one write, one transaction or only reads.
-    /// - Parameter budget: the size in bytes over which a reply becomes `RedisReplyParser.oversized`.
+    /// Sends the commands and returns a reply for each. If any reply is a `LOADING` or `ABORTED` error, which means
+    /// that the command was not applied, all the commands are sent again. They must therefore be one write, one
+    /// transaction or only reads.
+    /// - Parameter budget: the size limit of a reply, in bytes. A larger reply becomes `RedisReplyParser.oversized`.
     func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
         let deadline = ContinuousClock.now + Self.retryTimeout
         while true {

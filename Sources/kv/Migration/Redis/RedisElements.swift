@@ -3,8 +3,8 @@ import KVRedisCommands
 
 /// Consecutive elements of a Redis value, with the commands that read, write and compare them.
 struct RedisElements: Sendable {
-    /// The limits of a chunk. They keep a write well within the limits of one command, even if each element changes
-    /// different pages.
+    /// The maximum number of elements in a chunk. Together with `maximumBytes`, it keeps the write of a chunk well
+    /// within the target's limits for one command, even if each element changes different storage pages.
     static let maximumCount = 500
     static let maximumBytes = 1 << 20
 
@@ -19,7 +19,8 @@ struct RedisElements: Sendable {
 
     private static func size(of element: [Bytes]) -> Int { element.reduce(0) { $0 + $1.count } }
 
-    /// Splits the elements to fit the limits. An element over `maximumBytes` is a chunk of its own.
+    /// The elements, split into chunks that fit `maximumCount` and `maximumBytes`. An element over `maximumBytes` is a
+    /// chunk of its own.
     var chunks: [RedisElements] {
         var chunks: [RedisElements] = []
         var rest = elements[...]
@@ -61,7 +62,7 @@ struct RedisElements: Sendable {
         }
     }
 
-    /// Whether the reply to `lookup` has the same elements.
+    /// Whether `reply`, the reply to `lookup`, contains the same elements as this chunk.
     func match(_ reply: Reply) throws -> Bool {
         guard reply != RedisReplyParser.oversized else { return false }
         try reply.requireSuccess()
@@ -70,7 +71,7 @@ struct RedisElements: Sendable {
         case .string: return [reply] == values.map(Reply.bulk)
         case .list, .hash: return reply == .array(values.map(Reply.bulk))
         case .set: return reply == .array(values.map { _ in .integer(1) })
-        // Redis versions print the same score differently.
+        // Compare scores as numbers, because Redis versions print the same score differently.
         case .zset:
             return try reply.items().map { $0 == .null ? nil : try $0.bytes().asDouble } == values.map(\.asDouble)
         case .stream: return try reply.items().map(Self.streamEntry) == elements

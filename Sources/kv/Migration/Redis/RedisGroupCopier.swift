@@ -1,7 +1,8 @@
 #if Redis
 import KVRedisCommands
 
-/// Copies and compares the parts of a stream other than its entries: counters, groups, consumers and pending entries.
+/// Copies and compares the parts of a Redis stream other than its entries: counters, consumer groups, consumers and
+/// pending entries.
 ///
 /// A group's position is read before its pending entries. An entry that the source delivers between the two reads is
 /// therefore delivered again, and never skipped.
@@ -33,7 +34,8 @@ struct RedisGroupCopier: Sendable {
     let target: RedisConnection
     let key: Bytes
 
-    /// Returns why groups cannot be copied, and whether the stream may have any; `nil` if they can be copied.
+    /// Returns `nil` if consumer groups can be copied. Otherwise returns the reason why they cannot, and whether the
+    /// stream may have any groups.
     func unsupportedReason() async throws -> (cause: String, mayHaveGroups: Bool)? {
         let groups: Reply = try await source.call(RedisCommand("XINFO", Bytes("GROUPS"), key), budget: Self.replyBytes)
         guard groups.errorCode == nil else { return ("the source rejects XINFO", true) }
@@ -43,10 +45,11 @@ struct RedisGroupCopier: Sendable {
     }
 
     /// Copies the counters and groups to a temporary key.
-    /// - Parameter temporary: already holds the stream's `length` entries, or does not exist if there are none.
+    /// - Parameter temporary: the key on the target. It already holds the stream's `length` entries, or does not exist
+    ///   if `length` is 0.
     func copy(to temporary: Bytes, length: Int64) async throws {
         let stream: Fields = try Self.fields(await info(at: source, "STREAM"))
-        // Redis has had these counters since 7.0.
+        // Redis versions before 7.0 do not report these counters.
         let added: Int64 = max(try stream[Bytes("entries-added")]?.integer() ?? 0, length)
         let deleted: Bytes = try stream[Bytes("max-deleted-entry-id")]?.bytes() ?? Bytes("0")
         let creation: RedisCommand = RedisCommand("XADD", temporary) + ["MAXLEN", "0", "0-1", "", ""].map { Bytes($0) }
@@ -124,8 +127,8 @@ struct RedisGroupCopier: Sendable {
         try await server.call(RedisCommand("XINFO", Bytes(subject), key) + arguments, budget: Self.replyBytes)
     }
 
-    /// Reads one page of pending entries. For a bounded range it requests one more entry, which reveals any surplus
-    /// entries.
+    /// Reads one page of pending entries. If `end` is given, requests one entry more than a full page, so that a
+    /// comparison notices if this server has extra entries in the range.
     private func pending(at server: RedisConnection, _ group: Bytes, from start: Bytes, through end: Bytes? = nil)
         async throws -> [Pending]
     {

@@ -4,8 +4,8 @@ import KVSystem
 
 /// Copies the databases of a running Redis server through a Redis listener of the cluster.
 struct RedisImporter {
-    /// The result of copying a key with the small budget. This is not a tuple, because Swift 6.3 optimizes away the
-    /// first element of `do { return (a, try await b) } catch { ... }`.
+    /// The result of trying to copy a key with `RedisValueReader.Budget.small`. This is not a tuple, because Swift 6.3
+    /// optimizes away the first element of `do { return (a, try await b) } catch { ... }`.
     private struct SmallCopy: Sendable {
         let key: Bytes
         /// The result; `nil` if the value needs the large budget.
@@ -45,7 +45,7 @@ struct RedisImporter {
         return Int64(seconds) * 1_000 + Int64(microseconds) / 1_000 - Int64(clamping: Clocks.wallMilliseconds())
     }
 
-    /// The database number in the URL, or else all databases that have keys.
+    /// Returns the databases to copy: the one in the source URL, or else all databases that have keys.
     private func databases() async throws -> [Int] {
         let reply = try await source.call(RedisCommand("INFO"))
         let lines = reply.errorCode == nil ? try reply.bytes().text.split(whereSeparator: \.isNewline) : []
@@ -61,8 +61,8 @@ struct RedisImporter {
         return try await (listed + databasesWithKeys(except: listed)).sorted()
     }
 
-    /// Finds the non-empty databases that INFO did not list. This store's listeners, and other servers for which
-    /// counting is expensive, may omit databases from INFO.
+    /// Finds the non-empty databases that INFO did not list. Servers for which counting keys is expensive, including
+    /// the Redis listeners of a kv cluster, may omit databases from INFO.
     private func databasesWithKeys(except listed: [Int]) async throws -> [Int] {
         var found: [Int] = []
         for database in 0..<CommandLimits.databases where !listed.contains(database) {
@@ -111,8 +111,9 @@ struct RedisImporter {
         }
     }
 
-    /// Throws if the source and the target are the same database. Uses a marker key, because addresses cannot show
-    /// this: every node serves the same data, and proxies hide servers.
+    /// Throws if the source and the target are the same database. Writes a marker key to the target and looks for it in
+    /// the source. Comparing addresses would not work, because every node serves the same data, and proxies hide
+    /// servers.
     private func requireDistinctDatabases() async throws {
         let marker = RedisKeyCopier.temporaryKey()
         try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporaryKeyTTLSeconds))

@@ -17,7 +17,7 @@ struct RedisKeyCopier: Sendable {
         var warning: String?
     }
 
-    /// A key of the source.
+    /// A key on the source server, with its metadata and a reader for its value.
     private struct Original {
         let key: Bytes
         let type: ValueType
@@ -25,13 +25,15 @@ struct RedisKeyCopier: Sendable {
         let expiresAt: Int64?
         let length: Int64
         let reader: RedisValueReader
-        /// Copies the consumer groups. Set only for a stream, and only if both servers support it.
+        /// The copier for the key's consumer groups. Set only for a stream, and only if both servers support copying
+        /// groups.
         var groups: RedisGroupCopier?
     }
 
     /// Thrown when another client has changed the key on the source or the target.
     private struct Changed: Error {
-        /// Whether the value is a list that one command can read without stalling the source.
+        /// Whether the value is a list that is short enough for the next attempt to read with one command, without
+        /// stalling the source.
         var isShortList: Bool = false
     }
 
@@ -40,14 +42,14 @@ struct RedisKeyCopier: Sendable {
     private static let shortListBytes: Int = 16 << 20
     /// The TTL of temporary keys, so that an interrupted import does not leave them behind.
     static let temporaryKeyTTLSeconds = Bytes("3600")
-    /// The difference up to which two expiry times count as equal, because latency shifts them slightly.
+    /// The largest difference at which two expiry times count as equal. Latency shifts the times slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
 
     let source: RedisConnection
     let target: RedisConnection
     let overwrites: Bool
     let isDryRun: Bool
-    /// The longest string or element that the target accepts, in bytes.
+    /// The size of the largest string or element that the target accepts, in bytes.
     let valueLimit: Int
     /// How far the target's clock is ahead of this machine's, in milliseconds.
     let clockOffset: Int64
@@ -56,8 +58,9 @@ struct RedisKeyCopier: Sendable {
 
     static func temporaryKey() -> Bytes { Bytes("kv-import:\(String(UInt128.random(in: 0 ... .max), radix: 36))") }
 
-    /// Copies one key.
-    /// - Throws: `RedisValueReader.OverBudget` if the value exceeds the small budget, and errors that stop the import.
+    /// Copies one key, and retries if another client changes it or the outcome of a write is unknown.
+    /// - Throws: `RedisValueReader.OverBudget` if `budget` is `.small` and the value exceeds it. Any other error stops
+    ///   the import.
     func copy(_ key: Bytes, budget: RedisValueReader.Budget) async throws -> Result {
         guard key.count <= CommandLimits.keyBytes else {
             return Result(status: .failed("the key exceeds the limit of \(CommandLimits.keyBytes) bytes"))

@@ -19,7 +19,8 @@ final class RedisPipeline: ChannelInboundHandler {
         let description: String
     }
 
-    /// How long to wait for data from the server. This exceeds the longest `timeout_ms` of a listener.
+    /// How long to wait for data from the server. This exceeds the largest `timeout_ms` that a cluster's Redis listener
+    /// can have.
     private static let readTimeoutSeconds: Int64 = 70
 
     private var context: ChannelHandlerContext?
@@ -42,7 +43,7 @@ final class RedisPipeline: ChannelInboundHandler {
         if waiting.count == 1 { restartTimer() }
         context.write(Self.wrapOutboundOut(request.commands), promise: nil)
         guard !isFlushScheduled else { return }
-        // Requests that are already queued on the event loop share one system call.
+        // Defer the flush, so that the requests that are already queued on the event loop share one system call.
         isFlushScheduled = true
         context.eventLoop.assumeIsolated().execute {
             self.isFlushScheduled = false
@@ -63,7 +64,8 @@ final class RedisPipeline: ChannelInboundHandler {
             return fail(ConnectionError(description: "the response is not in the Redis protocol"))
         }
         if waiting.isEmpty, input.readableBytes > 0 {
-            // Redis rejects a connection with an unsolicited message, for example in protected mode.
+            // Data without a request is probably Redis's reason for rejecting the connection, for example in protected
+            // mode.
             return fail(
                 ConnectionError(description: "the server sent: \(Bytes(input.readableBytesView.prefix(128)).text)"))
         }

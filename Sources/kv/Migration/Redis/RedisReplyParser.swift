@@ -2,8 +2,9 @@
 import KVRedisCommands
 import NIOCore
 
-/// Parses RESP2 replies incrementally. A reply over its budget is consumed without being kept, because a client cannot
-/// know the size of a page of elements before it requests the page.
+/// Parses RESP2 replies incrementally. Each reply has a budget, which is its memory limit in bytes. A reply over its
+/// budget is consumed and discarded instead of failing the connection, because a client cannot know the size of a page
+/// of elements before it requests the page.
 struct RedisReplyParser {
     struct InvalidReply: Error {}
 
@@ -13,7 +14,7 @@ struct RedisReplyParser {
 
     private static let maximumDepth = 8
     private static let maximumLineBytes = 64 << 10
-    /// The approximate memory of an item, in addition to its bytes.
+    /// The approximate memory overhead of an item, in addition to its content.
     private static let itemBytes = 64
 
     private var openArrays: [(items: [Reply], missing: Int)] = []
@@ -21,7 +22,7 @@ struct RedisReplyParser {
     private var bulkBytes: Int?
     private var usedBytes = 0
 
-    /// Returns `nil` if more input is needed.
+    /// Parses the next reply. Returns `nil` if more input is needed.
     mutating func next(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
         while var item = try nextItem(from: &input, budget: budget) {
             while let last = openArrays.indices.last {
@@ -37,7 +38,7 @@ struct RedisReplyParser {
         return nil
     }
 
-    /// Parses the next item that has no nested items. Opens any arrays that precede it.
+    /// Parses the next item that has no nested items. Array headers that precede the item are pushed onto `openArrays`.
     private mutating func nextItem(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
         while true {
             if let length = bulkBytes { return bulk(length, from: &input, keeps: usedBytes <= budget) }

@@ -18,7 +18,8 @@ struct RedisURL: Sendable, CustomStringConvertible {
         self.usesTLS = usesTLS
     }
 
-    /// - Parameter role: names the URL in errors, which never quote it because it may contain a password.
+    /// Parses a URL.
+    /// - Parameter role: what error messages call the URL. They never quote the URL, because it may contain a password.
     init(_ text: String, role: String) throws {
         let invalid = ValidationError("\(role) must have the form redis://[USER:PASSWORD@]HOST[:PORT][/DB]")
         guard let separator = text.firstRange(of: "://") else { throw invalid }
@@ -41,7 +42,7 @@ struct RedisURL: Sendable, CustomStringConvertible {
         guard decoded.count == credentials.count else {
             throw ValidationError("\(role) has an invalid escape in its user or password; write % as %25")
         }
-        // As in redis-cli, a single word is the password.
+        // As in redis-cli, credentials without a colon are only a password.
         if decoded.count == 2, !decoded[0].isEmpty { user = decoded[0] }
         if decoded.last?.isEmpty == false { password = decoded.last }
     }

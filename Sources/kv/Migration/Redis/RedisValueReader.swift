@@ -1,12 +1,13 @@
 #if Redis
 import KVRedisCommands
 
-/// Reads a value from the source page by page, in bounded memory.
+/// Reads one key's value from the source Redis server page by page, in bounded memory.
 struct RedisValueReader {
-    /// Thrown when the value needs the large budget.
+    /// Thrown when a reply exceeds `Budget.small`, so the value must be read with `Budget.large`.
     struct OverBudget: Error {}
 
-    /// The size limit of a reply, in bytes. Many small values are copied concurrently, and large values one at a time.
+    /// The size limit of a reply, in bytes. An import copies many values concurrently with the small limit, and one
+    /// value at a time with the large limit.
     enum Budget: Int {
         case small = 262_144
         case large = 33_554_432
@@ -20,14 +21,15 @@ struct RedisValueReader {
     private var pageLength: Int
     /// A scan cursor or the next stream ID; `nil` at the end.
     private var cursor: Bytes? = Bytes("0")
-    /// The number of elements that were read, and their size in bytes.
+    /// The number of elements read so far. `size` is their total size in bytes.
     private(set) var offset = 0
     private(set) var size: Int = 0
     private var replies: Int = 0
     private var digest: Hasher = Hasher()
     private var chunks: [RedisElements] = []
 
-    /// - Parameter valueLimit: the longest string or element that the target accepts, in bytes.
+    /// Creates a reader for the value of `key`.
+    /// - Parameter valueLimit: the size of the largest string or element that the target accepts, in bytes.
     init(_ source: RedisConnection, key: Bytes, type: ValueType, budget: Budget, valueLimit: Int) {
         self.source = source
         self.key = key
@@ -132,7 +134,7 @@ struct RedisValueReader {
         }
     }
 
-    /// The smallest stream ID after `id`. An exclusive range would need Redis 6.2.
+    /// Returns the smallest stream ID after `id`. It is computed here because an exclusive range would need Redis 6.2.
     private static func streamID(after id: Bytes) throws -> Bytes? {
         let parts = id.text.split(separator: "-").compactMap { UInt64($0) }
         guard parts.count == 2 else { throw Reply.unexpected }

@@ -2,8 +2,11 @@ import KVClient
 import KVDocuments
 import KVProtocols
 
-/// The records of one Redis database in an export. They refer to each other, so they are written only if they are
-/// complete, and only into a database that has no other records.
+/// Collects the records of one Redis database from an export, and then writes them to the cluster.
+///
+/// The records refer to each other: a large collection consists of a head record, stored under the collection's key,
+/// and a tree of pages, stored as internal records. The records are therefore written only if none is missing, and only
+/// into a database that has no other records.
 final class RedisDatabaseImport {
     private let database: String
     private let structure: EntrySpool = EntrySpool()
@@ -42,8 +45,8 @@ final class RedisDatabaseImport {
                     + "databases, import from a redis:// URL")
         }
         let problems: Int = report.failed + report.different
-        // In this order, clients never see a head record without its pages, and no reclaim task is written before the
-        // record that it refers to.
+        // Write in this order, so that clients never see a head record without its pages, and a task that frees pages
+        // is never written before the record that it refers to.
         for var spool in [structure, values, tasks] {
             try await Importer.run(&spool, writer, report)
             guard spool !== structure || report.failed + report.different == problems else {
@@ -52,8 +55,8 @@ final class RedisDatabaseImport {
         }
     }
 
-    /// Returns the key of a stored record that is not in the input. An interrupted import leaves no such record, so it
-    /// can be resumed.
+    /// Returns the key of a record that the cluster has in this database but the input does not. An interrupted import
+    /// leaves no such record, so running the import again passes this check.
     private func foreignRecord(_ reader: KeyReader) async throws -> String? {
         try await Retry(for: .seconds(30)).run(explanation: { $0 }) {
             var found: String?

@@ -2,19 +2,22 @@ import KVClient
 import KVDocuments
 import KVProtocols
 
-/// Keeps an import from corrupting a Redis database, or from writing keys that its clients cannot see.
+/// Filters an import's entries, so that the import does not corrupt a Redis database or write keys that Redis clients
+/// cannot see.
 ///
 /// Redis values that are stored as a single record can be added to an existing database. Once the input has records
-/// that refer to each other, the rest of their database is deferred to `RedisDatabaseImport`.
+/// that refer to each other, such as the pages of a large collection, all remaining records of that database are
+/// deferred to `RedisDatabaseImport`.
 struct RedisImportGuard: ImportSource {
-    /// The state of a database in the target cluster.
+    /// What the target cluster already stores for a database: its root record, and whether any collection has pages.
+    /// Pages are checked only if the import overwrites.
     private struct Stored {
         var root: [UInt8]?
         var hasPages: Bool = false
     }
 
-    /// The maximum number of hash tags to inspect. If an input has more, they belong to an application rather than to
-    /// Redis databases, and a request for each tag would slow the import down.
+    /// The maximum number of hash tags to look up as possible Redis databases. If an input has more, they belong to an
+    /// application rather than to Redis databases, and a request for each tag would slow the import down.
     private static let maximumInspections: Int = 1_000
 
     private(set) var source: ExportReader
@@ -31,7 +34,7 @@ struct RedisImportGuard: ImportSource {
         self.overwrites = overwrites
     }
 
-    /// The databases that were deferred. They are complete once `next` has returned `nil`.
+    /// The deferred databases, sorted by name. They have all their records once `next` has returned `nil`.
     var deferred: [RedisDatabaseImport] { held.sorted { $0.key < $1.key }.map(\.value) }
 
     mutating func next() async throws -> ImportItem? {
@@ -39,7 +42,7 @@ struct RedisImportGuard: ImportSource {
             guard case .entry(let entry, let warning) = item, let name = RedisRecordName(entry.key.bytes),
                 name.space != nil || InternalRecordFilter.hides(entry.key.description, value: entry.value)
             else { return item }
-            // A deduplication record is useful only to the listener that created it.
+            // Drop deduplication records, because each is useful only to the Redis listener that created it.
             if name.section == .deduplication { continue }
             if name.section == .scripts { return item }
             guard held[name.database] == nil, try await isIndependent(entry, name) else {
@@ -88,7 +91,8 @@ struct RedisImportGuard: ImportSource {
                     root: try await databases.root(of: database),
                     hasPages: overwrites ? try await databases.hasPages(database) : false)
             } catch let failure as CommandFailure where failure.status == 403 {
-                // A token for a narrower prefix cannot check whether the hash tag belongs to a database.
+                // Assume that there is no database, because a token that is restricted to a longer prefix may not read
+                // the database's records.
                 return Stored()
             }
         }

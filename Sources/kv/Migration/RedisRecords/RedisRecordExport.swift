@@ -1,8 +1,12 @@
 import KVProtocols
 import KVSnapshot
 
-/// Exports a Redis database from a point-in-time scan instead of from the listing. A listing reads the pages of a
-/// collection long before its head record, so they would not match if a client wrote in between.
+/// Passes the entries of a key listing on to `kv export`, but replaces those of a Redis database with a point-in-time
+/// scan.
+///
+/// A large collection consists of a head record, stored under the collection's key, and pages, stored as internal
+/// records. A listing reads the pages long before the head record, so they would not match if a client wrote in
+/// between.
 struct RedisRecordExport {
     private let reader: KeyReader
     private let prefix: String
@@ -17,6 +21,7 @@ struct RedisRecordExport {
         self.temporaryDirectory = temporaryDirectory
     }
 
+    /// Handles one entry of the listing, and calls `add` for each entry to export.
     /// - Parameter entry: the next entry of the listing, in which a database's internal records precede its values.
     mutating func export(_ entry: ImportEntry, to add: (ImportEntry) throws -> Void) async throws {
         guard let name = RedisRecordName(entry.key.bytes) else { return try add(entry) }
@@ -53,8 +58,8 @@ struct RedisRecordExport {
             try Self.requireNoWriteSet(in: pages, of: name.database)
             return pages
         }
-        // Make two passes, because an import must see the internal records first, and concurrent writes change the
-        // order of a scan.
+        // Export the internal records in a first pass and the values in a second. An import must see the internal
+        // records first, and the scan's own order is unreliable, because concurrent writes change it.
         let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
         for isInternal in [true, false] {
             try pages.replay { page in
@@ -65,8 +70,8 @@ struct RedisRecordExport {
         }
     }
 
-    /// Throws a transient failure while a large command is being applied. Collections can then be incomplete, which an
-    /// import would reject.
+    /// Throws a transient failure if the scan caught a large Redis command partway through applying its writes (its
+    /// write set). Collections can then be incomplete, which an import would reject.
     private static func requireNoWriteSet(in pages: PageSpool, of database: String) throws {
         let root: Key = RedisRecord.root(of: database)
         try pages.replay { page in
@@ -80,8 +85,8 @@ struct RedisRecordExport {
         }
     }
 
-    /// Converts a scanned record to an entry. Returns `nil` if it was already exported, or if an import does not need
-    /// it.
+    /// Converts a scanned record to an entry. Returns `nil` if the record was already exported from the listing, or if
+    /// an import does not need it.
     private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
         guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
         if name.section == .deduplication || name.section == .writeSets, name.isGenerated { return nil }
