@@ -1,7 +1,7 @@
 import Glibc
 import KVProtocols
 
-/// A temporary directory for one store of a comparison. It is removed afterwards.
+/// A temporary directory for one store of a benchmark. The owner calls `remove()` when the benchmark is done.
 struct BenchDirectory: Sendable {
     let path: String
 
@@ -36,6 +36,7 @@ struct BenchDirectory: Sendable {
     }
 
     /// Calls `body` recursively for every entry in `directory`, visiting a directory's contents before the directory.
+    /// If `body` returns `false`, the walk throws an error that the entry cannot be removed.
     private static func walk(_ directory: String, _ body: (String, stat) -> Bool) throws(StorageError) {
         guard let stream = opendir(directory) else { throw failure("cannot be listed", directory) }
         var names: [String] = []

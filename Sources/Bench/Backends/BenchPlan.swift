@@ -1,11 +1,11 @@
 package import KVProtocols
 package import KVMeasure
 
-/// The kind of operations that a cell measures.
+/// The kind of operations that a `BenchCell` measures.
 package enum BenchMix: String, Sendable, CaseIterable {
     case load, read, overwrite, scan, mixed, delete
 
-    /// One line for the report.
+    /// A one-line description for the report.
     package var summary: String {
         switch self {
         case .load: "new keys in ascending order, into an empty store"
@@ -25,21 +25,23 @@ package enum BenchMix: String, Sendable, CaseIterable {
     var writes: Bool { self != .read && self != .scan }
 }
 
-/// The parameters of a comparison.
+/// The parameters of a benchmark that compares backends with their baselines. Each combination of value size, mix and
+/// number of writers is a cell (`BenchCell`).
 package struct BenchPlan: Sendable {
     /// The number of entries in a scanned page.
     package static let pageEntries = 100
 
     package var mixes = BenchMix.allCases
-    /// Lengths of values in bytes.
+    /// The value sizes to measure, in bytes.
     package var sizes = [16, 100, 1024, 65536]
     /// The numbers of concurrent callers to measure. A batch has one operation per caller.
     package var writers = [1, 64]
-    /// The time limit of a cell, counting only the time spent in calls. A cell ends earlier if it reaches `operations`.
+    /// The time limit of a cell, counting only the time spent in calls to the store. A cell ends earlier if it reaches
+    /// `operations`.
     package var seconds = 0.5
     package var operations = Int.max
     package var rounds = 5
-    /// The number of keys in a store. It is reduced if their values would exceed `storeBytes`.
+    /// The maximum number of keys in a store. A store has fewer if their values would exceed `storeBytes`.
     package var keys = 20_000
     package var storeBytes = 64 << 20
 
@@ -67,7 +69,8 @@ package struct BenchPlan: Sendable {
     }
 }
 
-/// One combination of value size, mix and number of writers, which is measured for every contender in every round.
+/// One combination of value size, mix and number of writers. It is measured for every contender (backend or baseline)
+/// in every round.
 package struct BenchCell: Hashable, Sendable {
     package let size: Int
     package let mix: BenchMix
@@ -84,10 +87,10 @@ package struct BenchCell: Hashable, Sendable {
     package var readThreads: Int { min(writers, 2 * HostInfo.cpuCount) }
 }
 
-/// The result of one contender in one round.
+/// The result of one contender in one cell and one round.
 package struct BenchResult: Sendable {
     package var operations = 0
-    /// The time that one thread spent in calls. `operations` is the total of all threads, and so is `rate`.
+    /// The time spent in calls, per thread. `operations` and `rate`, in contrast, are totals of all threads.
     package var seconds = 0.0
     /// The CPU time of the measured calls, including system calls.
     package var cpuSeconds = 0.0
@@ -100,8 +103,7 @@ package struct BenchResult: Sendable {
     package var bytesOnDisk: UInt64?
     /// The number of keys that occupy `bytesOnDisk`. A slow store has fewer, because a load stops at the time limit.
     package var storedKeys: Int?
-    /// The growth in bytes of this process's private resident memory, and of its resident file mappings; `nil` if the
-    /// system doesn't report them.
+    /// The growth in bytes of this process's private resident memory; `nil` if the system doesn't report it.
     package var ownMemory: Int64?
     package var mappedMemory: Int64?
 

@@ -1,13 +1,13 @@
 import KVMeasure
 
-/// A plot as SVG text: one row per contender on a logarithmic axis, with a mark for the median and a line for the
-/// range.
+/// A plot as SVG text: one row per backend or baseline on a logarithmic axis, with a marker for the median and a line
+/// for the range.
 ///
-/// It has marks instead of bars, because the length of a bar on a logarithmic axis means nothing.
+/// The plot has markers instead of bars, because the length of a bar on a logarithmic axis means nothing.
 package struct BenchPlot {
     struct Entry {
         var label: String
-        /// Values in ascending order. A line joins them all, and the value at index `mark` is drawn as a mark.
+        /// The values, in ascending order. A line joins them all, and the value at index `mark` is drawn as a marker.
         var metrics: [Double]
         var mark: Int
         var isBaseline: Bool
@@ -66,7 +66,7 @@ package struct BenchPlot {
         return text + "</svg></figure>\n"
     }
 
-    /// The exponents of the powers of ten that enclose the values. They are at least one apart.
+    /// Returns the exponents of the two powers of ten that enclose the values. The exponents differ by at least 1.
     private static func decades(_ low: Double, _ high: Double) -> (Int, Int) {
         let first = Int(log10(low).rounded(.down))
         return (first, max(first + 1, Int(log10(high).rounded(.up))))

@@ -1,7 +1,8 @@
 import KVMeasure
 
 extension BenchReport {
-    /// One page without scripts or external resources: the setup, ratios, plots and all results.
+    /// The report as an HTML page without scripts or external resources. It shows the setup, ratios, plots and all
+    /// results.
     package var html: String {
         HTMLText.page(
             title: "Storage backend overhead", colours: BenchReport.colours, style: BenchReport.style,

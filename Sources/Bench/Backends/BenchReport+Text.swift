@@ -26,7 +26,7 @@ extension BenchReport {
         ]
     }
 
-    /// Tables for a terminal, one for each size and mix, below the explanations.
+    /// The report for a terminal: the explanations, followed by a table for each value size and mix.
     package var text: String {
         var lines = machine.map { "\($0.0): \($0.1)" }
         lines += [""] + contenders.map { "\($0.name): \($0.summary)" } + [""] + notes.map { "- \($0)" }

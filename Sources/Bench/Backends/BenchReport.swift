@@ -1,9 +1,10 @@
 import KVProtocols
 package import KVMeasure
 
-/// The results of a comparison.
+/// The results of a benchmark that measures backends against their baselines, which are raw calls to the backends'
+/// libraries.
 package struct BenchReport: Sendable {
-    /// One contender's results in one cell, one per round.
+    /// The results of one contender (backend or baseline) in one cell, with one result per round.
     package struct Row: Sendable {
         package let cell: BenchCell
         package let contender: String
@@ -51,7 +52,7 @@ package struct BenchReport: Sendable {
     package let contenders: [BenchContender]
     /// Names and values that describe the machine.
     package let machine: [(String, String)]
-    /// The rows in the order of their first measurement; complete after a run.
+    /// The rows, in the order in which they were first measured.
     package private(set) var rows: [Row] = []
 
     package init(plan: BenchPlan, contenders: [BenchContender], machine: [(String, String)]) {

@@ -1,8 +1,8 @@
 package import KVProtocols
 import KVMeasure
 
-/// Runs a comparison. Every round runs every cell, and every cell runs every contender, in an order that changes each
-/// round.
+/// Runs a benchmark of contenders (backends and their baselines). Every round runs every cell, which is one combination
+/// of value size, mix and number of writers. Every cell runs every contender, in an order that changes each round.
 ///
 /// Noise on the machine therefore affects all contenders alike, and a ratio compares results that were measured within
 /// seconds of each other.
@@ -11,7 +11,7 @@ package struct BenchRunner: Sendable {
     package struct Progress: Sendable {
         package var done: Int
         package var total: Int
-        /// The current measurement.
+        /// A description of the current measurement.
         package var label: String
     }
 
@@ -31,10 +31,11 @@ package struct BenchRunner: Sendable {
         self.directory = directory
     }
 
-    /// The cells of one value size, in order. Each cell uses the store as the previous cell left it.
+    /// Returns the cells of one value size, in order, each with the index of its number of writers. Each cell uses the
+    /// store as the previous cell left it.
     private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
-            // The other mixes use the store of the last load.
+            // Each load cell starts with an empty store. The other mixes use the store that the last load cell filled.
             plan.writers.sorted().enumerated().map { (BenchCell(size: size, mix: mix, writers: $1), $0) }
         }
     }
@@ -81,7 +82,7 @@ package struct BenchRunner: Sendable {
         } catch {
             failure = error
         }
-        // The first error is reported; the remaining stores are removed as far as possible.
+        // Discard every store even after an error, and throw the first error.
         for store in stores {
             do throws(StorageError) { try store.discard() } catch { failure = failure ?? error }
         }

@@ -14,7 +14,7 @@ extension BenchStore {
         case .overwrite:
             return try write(plan) { workload in workload.puts(workload.randomIndexes(cell.writers)) }
         case .delete:
-            // Each writer count deletes its own share of the keys.
+            // There is a delete cell for each number of writers, so each cell deletes a separate share of the keys.
             let parts = plan.writers.count
             var next = workload.count * part / parts
             let last = workload.count * (part + 1) / parts
@@ -110,7 +110,7 @@ extension BenchStore {
 struct ReadLoop: Sendable {
     /// The number of reads that are timed together, because reading the clock costs a tenth as much as a fast read.
     private static let run = 256
-    /// The number of individually timed reads after each group of reads, for the percentiles.
+    /// The number of reads that are timed individually after each group, to obtain the latency percentiles.
     private static let individuallyTimedReads = 16
 
     let keys: BenchKeys

@@ -1,7 +1,8 @@
 import KVProtocols
 import KVMeasure
 
-/// One contender's store during a round, with the expected content.
+/// The store of one contender (backend or baseline) during a benchmark round, together with the content that the store
+/// should have.
 final class BenchStore {
     let contender: BenchContender
     private let parent: String
@@ -20,7 +21,7 @@ final class BenchStore {
         do throws(StorageError) {
             target = try contender.open(directory.path)
         } catch {
-            // The first error is the one to report.
+            // Ignore a failure of the cleanup, so that the original error is reported.
             do throws(StorageError) { try directory.remove() } catch {}
             throw error
         }
@@ -28,7 +29,7 @@ final class BenchStore {
         workload = BenchWorkload(keys: keys, values: .random(sizes: [size]))
     }
 
-    /// Opens a store in an existing directory. End with `close` to keep the directory.
+    /// Opens a store in an existing directory. To keep the directory afterwards, call `close` instead of `discard`.
     init(_ contender: BenchContender, at path: String, workload: BenchWorkload) throws(StorageError) {
         self.contender = contender
         self.workload = workload
@@ -79,6 +80,8 @@ final class BenchStore {
     }
 
     /// Measures one cell, and then verifies the store's content.
+    /// - Parameter part: the index of the cell's number of writers, in ascending order. It selects the share of the
+    ///   keys that a delete cell deletes.
     func measure(_ cell: BenchCell, _ plan: BenchPlan, part: Int) throws(StorageError) -> BenchResult {
         if cell.mix == .load { try replaceWithEmptyStore() } else if cell.mix != .delete || part == 0 { try fill() }
         if cell.mix == .scan { try target.prepareScans() }

@@ -1,41 +1,41 @@
 package import KVProtocols
 
-/// A store that is measured: a backend, or raw calls to its underlying library.
+/// A store that is measured: either a backend, or a baseline, which makes raw calls to a backend's underlying library.
 ///
 /// `apply`, `prepareScans` and `close` are called by one thread at a time. Any thread may call `reader`.
 package protocol BenchTarget: AnyObject, Sendable {
     /// Applies the batch, which is durable on return.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
 
-    /// A reader for one thread. It must be released before `close`.
+    /// Creates a reader for one thread. The reader must be released before `close`.
     func reader() throws(StorageError) -> any BenchReader
 
     /// Called before scans are measured, outside of the measured time.
     func prepareScans() throws(StorageError)
 
-    /// Releases the directory. The data remains.
+    /// Closes the store and leaves its data in the directory.
     func close() throws(StorageError)
 }
 
 /// A reader for one thread, so that a baseline can keep a transaction or a connection per thread.
 package protocol BenchReader: AnyObject {
-    /// Fetches a record as the target's user would.
-    /// - Returns: the length of its value; `nil` when there is no live record.
+    /// Fetches a record in the way that an application would.
+    /// - Returns: the length of the record's value; `nil` when there is no live record.
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int?
 
     /// Fetches a page of a scan.
-    /// - Returns: the number of entries in it.
+    /// - Returns: the number of entries in the page.
     func scan(_ request: ScanRequest) throws(StorageError) -> Int
 
-    /// The stored record, to check the target's content. Never measured.
+    /// Returns the stored record, to verify the target's content. This call is never timed.
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record?
 }
 
 /// A named backend or baseline that can be measured.
 package struct BenchContender: Sendable {
-    /// Unique within a comparison: `lmdb`, `raw-lmdb`.
+    /// A name that is unique within a benchmark, such as `lmdb` or `raw-lmdb`.
     package let name: String
-    /// The name of the contender whose cost counts as 1; `nil` for a baseline itself.
+    /// The name of the contender against which this contender's cost ratios are computed; `nil` for a baseline itself.
     package let baseline: String?
     /// A sentence for the report about the cost of a write and a read.
     package let summary: String
@@ -55,7 +55,7 @@ package struct BenchContender: Sendable {
         self.open = open
     }
 
-    /// A backend as a node uses it: through `any StorageBackend`.
+    /// Creates a contender that calls a backend as a node does: through `any StorageBackend`.
     package init(backend factory: BackendFactory, baseline: String?) {
         self.init(
             name: factory.type, baseline: baseline, summary: "the backend (\(factory.summary)); verifies every read",

@@ -1,10 +1,10 @@
 import KVMeasure
 
-/// The values of a store, by the index of their key.
+/// The values that a benchmark stores, looked up by the index of their key.
 enum BenchValues: Sendable {
-    /// Incompressible bytes. The keys cycle through the sizes, of which there is at least one.
+    /// Incompressible bytes. Consecutive keys cycle through `sizes`, which must not be empty.
     case random(sizes: [Int])
-    /// One value for each key. An overwrite stores it again under a new version.
+    /// One given value for each key. An overwrite stores the same value again under a new version.
     case sampled([[UInt8]])
 
     var longest: Int {
@@ -22,7 +22,8 @@ enum BenchValues: Sendable {
         }
     }
 
-    /// Generates the value of record `number` for the key at `index`. The same arguments always give the same bytes.
+    /// Generates the value for the key at `index`, in the record with the sequence number `number`. The same arguments
+    /// always give the same bytes.
     func value(_ index: Int, number: UInt64) -> [UInt8] {
         if case .sampled(let values) = self { return values[index] }
         let length = length(index)

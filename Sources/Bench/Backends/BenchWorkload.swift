@@ -1,8 +1,8 @@
 package import KVProtocols
 import KVMeasure
 
-/// The keys that all stores of one value size contain, in the order in which a node flushes them: by partition, then by
-/// bytes.
+/// The keys of a benchmark, in the order in which a node flushes them: by partition, then by bytes. All stores that are
+/// measured with the same value size contain the same keys.
 package struct BenchKeys: Sendable {
     /// The default number of partitions of a cluster.
     package static let partitions = 64
@@ -33,12 +33,12 @@ package struct BenchKeys: Sendable {
     }
 }
 
-/// Generates the operations for one store, and tracks the store's expected content. Any record can be regenerated from
-/// its number, for verification.
+/// Generates the operations for one store, and tracks the store's expected content. For verification, any record can be
+/// regenerated from its key and sequence number.
 struct BenchWorkload: Sendable {
     let keys: BenchKeys
     let values: BenchValues
-    /// For each key: the number of its current record; 0 if it has none.
+    /// The sequence number of each key's current record, by key index; 0 if the key has no record.
     private var numbers: [UInt64]
     private var number: UInt64 = 0
     var random = BenchRandom(seed: 1)
@@ -75,7 +75,7 @@ struct BenchWorkload: Sendable {
         }
     }
 
-    /// Chooses up to `count` distinct keys at random, in ascending order.
+    /// Returns the indexes of up to `count` distinct random keys, in ascending order.
     mutating func randomIndexes(_ count: Int) -> [Int] {
         var chosen: Set<Int> = []
         for _ in 0..<count { chosen.insert(random.below(self.count)) }

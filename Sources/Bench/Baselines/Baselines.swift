@@ -4,11 +4,11 @@ import KVProtocols
 /// Direct calls to the libraries that underlie the backends, which give a lower bound on a backend's cost.
 ///
 /// Each baseline does the same durable work as its backend, on the same keys and record bytes, in the backend's layout.
-/// It takes only the locks that its library requires, and reports no statistics. A plain baseline copies the value that
-/// the library returns into a per-thread buffer. A *checked* baseline also does the work that the contract requires of
-/// every backend's read: it verifies the checksum and returns a newly allocated record.
+/// It takes only the locks that its library requires, and reports no statistics. A *raw* baseline copies the value that
+/// the library returns into a per-thread buffer. A *checked* baseline also does the work that `StorageBackend` requires
+/// of every read: it verifies the checksum and returns a newly allocated record.
 package enum Baselines {
-    /// A backend's baselines: first the plain baseline, then the checked baseline. Empty if the backend has none.
+    /// Returns a backend's baselines: first the raw baseline, then the checked baseline. Empty if the backend has none.
     package static func of(backend type: String) -> [BenchContender] {
         switch type {
         case "file":
@@ -60,7 +60,7 @@ package enum Baselines {
         ]
     }
 
-    /// The error of a failed call, which ends the comparison.
+    /// Returns the error for a failed library or system call. The error aborts the benchmark.
     static func failure(_ what: String, _ cause: String, _ path: String) -> StorageError {
         StorageError(.io, "a baseline's \(what) failed", cause: cause, path: path)
     }
@@ -70,7 +70,7 @@ package enum Baselines {
     }
 }
 
-/// The buffer into which a thread of a plain baseline copies the values that it reads.
+/// The buffer into which a thread of a raw baseline copies the values that it reads.
 struct ValueBuffer {
     private var bytes: [UInt8] = []
 

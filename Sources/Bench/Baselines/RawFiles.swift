@@ -4,9 +4,10 @@ import KVBackendBench
 import KVProtocols
 import Synchronization
 
-/// The minimal system calls for a durable store with one file per key, in the file backend's layout.
+/// The baseline for the file backend. It makes the minimal system calls for a durable store with one file per key, in
+/// the file backend's layout.
 final class RawFiles: BenchTarget {
-    /// The minimum number of files for which one sync of the file system replaces one sync per file, as in the backend.
+    /// The number of files in a batch at which one `syncfs` replaces an `fsync` of each file, as in the file backend.
     private static let syncfsThreshold = 32
     static let attribute = "user.kv.record"
 
@@ -54,8 +55,8 @@ final class RawFiles: BenchTarget {
             default: throw Baselines.unsupported(directory)
             }
         }
-        // A put and a removal of one key in a batch would have to keep their order; the comparison's batches have only
-        // one kind of operation.
+        // Reject a batch with both puts and purges. A put and a purge of the same key would have to keep their order,
+        // and the benchmark's batches have only one kind of operation.
         guard stored == 0 || !removes else { throw Baselines.unsupported(directory) }
         try syncsAll ? syncFileSystem() : sync(files)
         var number = 0
@@ -74,7 +75,8 @@ final class RawFiles: BenchTarget {
         try RawFiles.check(fsync(values), "fsync", directory)
     }
 
-    /// Renames a temporary file to a key's name. A later batch overwrites the replaced file, as in the backend.
+    /// Renames a temporary file to a key's name. If the key has a file, the two files are exchanged, so that a later
+    /// batch reuses the old file as a temporary file, as in the file backend.
     private func renameIntoPlace(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
         if renameat2(temporary, name, values, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
         return renameat(temporary, name, values, key)
@@ -136,7 +138,7 @@ final class RawFiles: BenchTarget {
                 }
             }
             name[count] = 0
-            // Only a buffer of at least one byte has an address.
+            // The buffer always has at least one byte, so it always has an address.
             guard let start = name.baseAddress else { return body("") }
             return body(UnsafePointer(start))
         }

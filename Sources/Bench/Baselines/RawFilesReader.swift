@@ -3,7 +3,8 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 
-/// Opens a file for each record, as any backend with one file per key must.
+/// The reader of the file baseline, `RawFiles`. It opens a file for each record, as any backend with one file per key
+/// must.
 final class RawFilesReader: BenchReader {
     private let directory: String
     private let descriptor: Int32

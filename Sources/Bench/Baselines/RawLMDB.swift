@@ -4,9 +4,10 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 
-/// Direct LMDB calls. The map is large from the start, so that it never has to grow.
+/// The baseline for the LMDB backend, which calls LMDB directly. The memory map is large from the start, so that it
+/// never has to grow.
 ///
-/// `@unchecked Sendable`: the handle is constant, and LMDB's environments may be used by any thread.
+/// `@unchecked Sendable`: the environment handle never changes, and any thread may use an LMDB environment.
 final class RawLMDB: BenchTarget, @unchecked Sendable {
     private static let mapBytes = 64 << 30
 
@@ -54,7 +55,7 @@ final class RawLMDB: BenchTarget, @unchecked Sendable {
         try RawLMDB.check(mdb_txn_commit(transaction), "mdb_txn_commit", directory)
     }
 
-    /// Applies one operation. Not inlined, so that nothing is copied.
+    /// Applies one operation. Not inlined, so that the compiler does not copy the borrowed operation.
     @inline(never)
     private func apply(
         _ item: borrowing OperationInPlace, _ transaction: OpaquePointer?, _ cursor: OpaquePointer?

@@ -3,7 +3,8 @@ import CSQLite
 import KVBackendBench
 import KVProtocols
 
-/// Direct SQLite calls with prepared statements, using the backend's tables, settings and checkpoint interval.
+/// The baseline for the SQLite backend. It calls SQLite directly with prepared statements, and uses the backend's
+/// tables, settings and checkpoint interval.
 ///
 /// `@unchecked Sendable`: the write connection is used only by `apply` and `close`, which one thread calls at a time.
 final class RawSQLite: BenchTarget, @unchecked Sendable {

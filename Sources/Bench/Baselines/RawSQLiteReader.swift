@@ -3,7 +3,7 @@ import CSQLite
 import KVBackendBench
 import KVProtocols
 
-/// One thread's connection with its prepared statements.
+/// The reader of the SQLite baseline, `RawSQLite`. It holds one thread's connection and prepared statements.
 final class RawSQLiteReader: BenchReader {
     private static let header = "ballot_counter, ballot_node, sequence, expires_at_ms, checksum, value"
 

@@ -1,7 +1,8 @@
 import KVMeasure
 import NIOCore
 
-/// The protocol of etcd's JSON gateway, with keys and values in base64.
+/// Encodes the load generator's requests for etcd's JSON gateway, and parses the responses. Keys and values are in
+/// Base64.
 struct EtcdDialect: LoadDialect {
     private let names: LoadNames
     private let host: [UInt8]

@@ -1,15 +1,15 @@
 import NIOCore
 
-/// One HTTP/1.1 response, parsed with as little work as the measurement allows, because the generator shares the
-/// machine with the servers under test.
+/// One HTTP/1.1 response. Parsing does as little work as possible, because the load generator shares the machine with
+/// the servers under test.
 struct HTTPResponse {
     var status: Int
-    /// The value of the requested header field; empty if it is absent.
+    /// The value of the one header field that the caller of `take` named; empty if the field is absent.
     var field: [UInt8]
     private var body: ByteBuffer
 
     /// Consumes a response from the front of `buffer`.
-    /// - Parameter name: the name of the requested header field, in lowercase.
+    /// - Parameter name: the lowercase name of a header field whose value to keep.
     /// - Returns: `nil` if the response is incomplete, in which case nothing is consumed.
     static func take(from buffer: inout ByteBuffer, field name: String? = nil) throws(LoadProtocolError)
         -> HTTPResponse?
@@ -28,7 +28,7 @@ struct HTTPResponse {
 
     func contains(_ text: StaticString) -> Bool { offset(of: text) != nil }
 
-    /// The text between the first `text` and the next quotation mark.
+    /// Returns the body's bytes between the first occurrence of `text` and the next quotation mark.
     func text(after text: StaticString) -> [UInt8]? {
         guard let offset = offset(of: text) else { return nil }
         let view = body.readableBytesView.dropFirst(offset + text.utf8CodeUnitCount)
@@ -111,7 +111,7 @@ struct HTTPResponse {
     /// The status line and the header fields.
     private struct Head {
         var status = 0
-        /// The length in bytes, including the empty line.
+        /// The length of the head in bytes, including the empty line that ends it.
         var length = 0
         var bodyLength = 0
         var isChunked = false

@@ -1,4 +1,4 @@
-/// A queue of the idle connections, in the order in which they became free. Confined to one event loop.
+/// A FIFO queue of the load generator's idle connections. Confined to one event loop.
 ///
 /// Taking and adding cost O(1), because thousands of connections may be waiting for scheduled operations.
 struct IdleConnectionQueue<Dialect: LoadDialect> {

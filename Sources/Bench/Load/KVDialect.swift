@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// kvstore's HTTP protocol, with records as JSON.
+/// Encodes the load generator's requests for kvstore's HTTP API, and parses the responses. Records are sent as JSON.
 struct KVDialect: LoadDialect {
     private let names: LoadNames
     private let host: [UInt8]
@@ -43,7 +43,8 @@ struct KVDialect: LoadDialect {
         }
     }
 
-    /// Writes a transaction that applies the same operation to a key and to a second key in the same slot.
+    /// Appends the request for a transaction that applies the same operation to a key and to a second key in the same
+    /// slot.
     private func transact(
         _ key: [UInt8], _ operation: StaticString, _ rest: ArraySlice<UInt8>, into buffer: inout ByteBuffer
     ) {
@@ -103,7 +104,7 @@ struct KVDialect: LoadDialect {
             }
             if wantsVersion, response.field.isEmpty { return LoadResponse(outcome: .wrong("a record without an ETag")) }
             return LoadResponse(outcome: .done, version: response.field)
-        // For a write or a listing, 404 means that the server is not a kvstore node.
+        // Only a read can miss a record. For a write or a listing, 404 means that the server is not a kvstore node.
         case 404 where requestContext.operation == .read || requestContext.operation == .modify:
             return LoadResponse(outcome: .missing)
         case 412: return LoadResponse(outcome: .conflict)

@@ -1,7 +1,7 @@
 import KVMeasure
 import NIOCore
 
-/// One client connection, with at most one operation in flight. Confined to its event loop.
+/// One client connection of the load generator, with at most one operation in flight. Confined to its event loop.
 final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -9,7 +9,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     struct Pending {
         var requestContext: LoadRequestContext
         var number: Int
-        /// The time at which the operation was due to be sent, in nanoseconds.
+        /// The time at which the operation was scheduled to be sent, in nanoseconds. Latency is measured from this
+        /// time.
         var due: UInt64
         var sent: UInt64
     }
@@ -40,8 +41,8 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
-    /// Fails the pending operation if it was sent before `time`, and closes the connection, because the response may
-    /// still arrive.
+    /// If the pending operation was sent before `time`, fails it with a timeout and closes the connection. The
+    /// connection cannot be reused, because the response may still arrive.
     func expire(before time: UInt64) {
         guard let pending, pending.sent < time else { return }
         abandon(.failed("request timed out"))

@@ -7,6 +7,7 @@ struct LoadCursor: Sendable {
     let step: Int
     let end: Int
 
+    /// Advances the cursor past the next record that the server holds.
     /// - Returns: the next number that satisfies `isHeld`; `nil` if none is left.
     mutating func take(where isHeld: (Int) -> Bool) -> Int? {
         while next < end {

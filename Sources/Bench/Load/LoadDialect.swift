@@ -1,13 +1,15 @@
 import KVMeasure
 import NIOCore
 
-/// The protocol of a server: encodes requests and interprets responses.
+/// The wire protocol of one kind of server under test. It encodes the load generator's requests and parses the
+/// responses.
 protocol LoadDialect: Sendable {
-    /// Appends the request for record `number`. For `modify`, appends only the read.
+    /// Appends the request for the record with the given number. A `modify` is a read followed by a conditional write;
+    /// for it, this method appends only the read.
     func write(
         _ operation: LoadOperation, _ number: Int, into buffer: inout ByteBuffer, random: inout BenchRandom)
 
-    /// Appends the write of a `modify` whose read returned `version`.
+    /// Appends the conditional write of a `modify` operation whose read returned `version`.
     func writeConditionally(
         _ number: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom)
 
@@ -22,7 +24,7 @@ protocol LoadDialect: Sendable {
 /// The properties of a request that are needed to interpret its response.
 struct LoadRequestContext {
     var operation: LoadOperation
-    /// Whether this is the write of a `modify`.
+    /// Whether the request is the conditional write of a `modify` operation, and not its read.
     var isConditional = false
     /// Whether the response's content is checked, not only its status.
     var isChecked = false
@@ -50,7 +52,7 @@ struct LoadResponse: Equatable {
 enum LoadLimits {
     static let longestHead = 64 << 10
     static let longestBody = 64 << 20
-    /// The longest response, including its headers and chunk framing.
+    /// The maximum length of a response, including its headers and chunk framing.
     static let longestResponse = 2 * longestBody
     /// The maximum length of a status line, a chunk header or an error message.
     static let longestLine = 4 << 10
@@ -62,7 +64,7 @@ struct LoadProtocolError: Error, CustomStringConvertible {
     init(_ description: String) { self.description = description }
 }
 
-/// Generates the keys of records: the prefix and twelve digits.
+/// Generates the key of a record from its number: the prefix, followed by the number as twelve digits.
 struct LoadNames: Sendable {
     static let digits = 12
     let prefix: [UInt8]
@@ -71,8 +73,9 @@ struct LoadNames: Sendable {
 
     var length: Int { prefix.count + LoadNames.digits }
 
-    /// The key of record `number`.
-    /// - Parameter dropping: the number of digits to omit at the end, for the common prefix of 10^dropping records.
+    /// Returns the key of the record with the given number.
+    /// - Parameter dropping: the number of digits to omit at the end. Omitting n digits gives the common prefix of 10^n
+    ///   records.
     func bytes(_ number: Int, dropping: Int = 0) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: length) { buffer, count in
             for (index, byte) in prefix.enumerated() { buffer[index] = byte }

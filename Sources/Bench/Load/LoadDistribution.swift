@@ -2,12 +2,12 @@ import FoundationEssentials
 import Glibc
 import KVMeasure
 
-/// The distribution of the requested records.
+/// The distribution from which the load generator draws the records that it requests.
 package enum LoadDistribution: String, CaseIterable, Sendable {
     case uniform
     /// A few records, scattered over the key space, are much more popular than the rest.
     case zipfian
-    /// As `zipfian`, with the newest records most popular.
+    /// Like `zipfian`, but the newest records are the most popular.
     case latest
     /// The records in order, wrapping around after the last.
     case sequential
@@ -22,7 +22,7 @@ struct ZipfRanks: Sendable {
     private let total: Double
     private let eta: Double
 
-    /// O(count): about a second for 30 million.
+    /// Prepares to draw from `count` ranks. This takes O(count) time: about a second for 30 million.
     init(count: Int) {
         let theta = ZipfRanks.theta
         var total = 0.0
@@ -41,7 +41,7 @@ struct ZipfRanks: Sendable {
     }
 }
 
-/// Chooses records by their numbers. The same seed gives the same choices.
+/// Chooses the number of the record that each operation accesses. The same seed gives the same choices.
 struct LoadChooser: Sendable {
     private let distribution: LoadDistribution
     private let records: Int
@@ -51,7 +51,7 @@ struct LoadChooser: Sendable {
 
     /// - Parameters:
     ///   - records: the number of existing records, which are numbered from 0. At least 1.
-    ///   - ranks: the ranks for `records`, if the distribution needs them.
+    ///   - ranks: a zipfian generator for that many records; `nil` if the distribution needs none.
     ///   - first: the record at which the sequential distribution starts.
     init(_ distribution: LoadDistribution, records: Int, ranks: ZipfRanks?, seed: UInt64, first: Int) {
         self.distribution = distribution
@@ -84,13 +84,15 @@ struct LoadChooser: Sendable {
         }
     }
 
-    /// Chooses the next record that satisfies `isHeld`.
-    /// - Parameter isHeld: must be true for at least one of the original records.
+    /// Chooses the next record among those that a server holds.
+    /// - Parameter isHeld: returns whether the server holds a record. It must be true for at least one of the records
+    ///   that existed before the run.
     mutating func next(inserted: [Int], where isHeld: (Int) -> Bool) -> Int {
         var number = next(inserted: inserted)
         var draws = 1
         while !isHeld(number) {
-            // Falls back to a linear search, because a server may hold only records that are never drawn.
+            // After too many draws, fall back to a linear search, because a server may hold only records that are never
+            // drawn.
             number = draws < LoadChooser.attempts ? next(inserted: inserted) : (number + 1) % records
             draws += 1
         }
@@ -101,7 +103,7 @@ struct LoadChooser: Sendable {
 
     private mutating func fraction() -> Double { Double(random.next() >> 11) / Double(1 << 53) }
 
-    /// FNV-1a of the number's bytes, which scatters popular records.
+    /// Hashes the number's bytes with FNV-1a, to scatter popular records over the key space.
     private static func scatter(_ number: UInt64) -> UInt64 {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for shift in stride(from: UInt64(0), to: 64, by: 8) {

@@ -1,4 +1,4 @@
-/// An operation of a client.
+/// A kind of operation that the load generator sends.
 package enum LoadOperation: String, CaseIterable, Sendable {
     case read
     /// Overwrites an existing record.
@@ -42,7 +42,8 @@ package struct LoadMix: Sendable, Hashable {
 
     package static func preset(_ name: String) -> LoadMix? { presets.first { $0.name == name } }
 
-    /// The operation for a number from 0 to 99.
+    /// Returns the operation for a number from 0 to 99. A uniformly random number yields the operations in the mix's
+    /// proportions.
     func operation(_ number: Int) -> LoadOperation {
         var rest = number
         for operation in LoadOperation.allCases {

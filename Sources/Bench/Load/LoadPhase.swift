@@ -1,4 +1,4 @@
-/// One phase of a run, as a worker sees it.
+/// One phase of a load test (loading, warm-up or measurement), with the schedule of one worker.
 struct LoadPhase: Sendable {
     enum Kind: Sendable {
         /// Puts every record once, then ends.
@@ -19,12 +19,12 @@ struct LoadPhase: Sendable {
     /// The delay of this worker's first operation after `begin`, in nanoseconds.
     var offset = 0.0
 
-    /// The time at which the worker's operation `number` is due.
+    /// Returns the time at which the worker's operation with this zero-based number is scheduled to be sent.
     func due(_ number: Int) -> UInt64 {
         begin + UInt64((offset + Double(number) * (interval ?? 0)).rounded())
     }
 
-    /// The number of a worker's operations that are due before the end, in an open loop.
+    /// The number of operations that are scheduled for the worker before the phase ends; 0 in a closed loop.
     var count: Int {
         guard let interval else { return 0 }
         // Rounding in `due` may make the quotient off by one.
@@ -34,6 +34,6 @@ struct LoadPhase: Sendable {
         return count
     }
 
-    /// The number of whole seconds since the phase began; `nil` after its end.
+    /// Returns the number of full seconds since the phase began; `nil` once the phase has ended.
     func second(_ now: UInt64) -> Int? { now < end ? Int((now - min(now, begin)) / 1_000_000_000) : nil }
 }

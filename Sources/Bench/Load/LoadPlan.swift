@@ -1,4 +1,4 @@
-/// The parameters of a measurement.
+/// The parameters of a load test.
 package struct LoadPlan: Sendable {
     /// The address of every server. Connections are spread over all servers.
     package var endpoints: [LoadEndpoint] = []
@@ -14,9 +14,9 @@ package struct LoadPlan: Sendable {
     package var warmUpSeconds = 3
     package var seconds = 10
     package var timeoutSeconds = 20
-    /// Whether to put all records first.
+    /// Whether to write all records before the warm-up.
     package var loads = true
-    /// Whether to check every response during the measurement, too.
+    /// Whether the content of every response is checked during the measurement. Loading and warm-up always check it.
     package var checks = false
     package var seed: UInt64 = 1
     package var prefix = "bench/"
@@ -31,7 +31,7 @@ package struct LoadPlan: Sendable {
         require(1...16_384 ~= connections, "connections must be 1 to 16384")
         require(1...64 ~= threads, "threads must be 1 to 64")
         require(
-            // Divided instead of multiplied, because numbers from the command line could overflow.
+            // Divide instead of multiplying, because the product of numbers from the command line could overflow.
             connections / max(1, threads) >= endpoints.count,
             "connections must be at least threads times servers, so that every server gets load")
         require(1...100_000_000 ~= records, "records must be 1 to 100000000")
@@ -52,7 +52,7 @@ package struct LoadPlan: Sendable {
     }
 }
 
-/// The protocol of the servers.
+/// The kind of server under test, which determines the protocol.
 package enum LoadTarget: String, CaseIterable, Sendable {
     /// kvstore, over HTTP.
     case kv

@@ -37,7 +37,8 @@ extension LoadReport {
         let curves = LoadOperation.allCases.compactMap { operation -> CurvePlot.Curve? in
             let latency = result.tally.latency(operation)
             guard latency.count > 0 else { return nil }
-            // Omits the percentiles whose tail would hold less than one operation, because they are meaningless.
+            // Omit a percentile if less than one operation would be slower than it, because such a percentile is
+            // meaningless.
             let points = shares.enumerated().filter { 1 - $0.element >= 1 / Double(latency.count) }.compactMap {
                 index, share in
                 result.percentile(share, latency).map { (Double(index) / 10, max(Double($0) / 1e6, 0.001)) }

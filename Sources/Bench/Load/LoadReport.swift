@@ -2,7 +2,7 @@ package import FoundationEssentials
 import KVMeasure
 import KVSystem
 
-/// Formats a result as text, HTML or JSON.
+/// Formats the result of a load test as text, HTML or JSON.
 package struct LoadReport {
     let result: LoadResult
 
@@ -68,7 +68,8 @@ package struct LoadReport {
     }
 
     private func row(_ name: String, _ latency: LatencyHistogram) -> [String] {
-        // Responses that arrive after the end have a latency but don't count towards the rate.
+        // Derive the rate from this row's fraction of all responses, and not from its count. The count includes
+        // responses that arrived after the measurement ended, which the rate excludes.
         let share = Double(latency.count) / Double(max(1, tally.latency.count))
         return [name, String(latency.count), BenchFormat.metric(result.perSecond * share)]
             + LoadResult.percentiles.map { percentile in

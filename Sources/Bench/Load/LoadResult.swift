@@ -1,6 +1,6 @@
 import KVMeasure
 
-/// The result of a run.
+/// The result of a load test.
 package struct LoadResult: Sendable {
     package var plan: LoadPlan
     package var loading: LoadTally?
@@ -22,8 +22,8 @@ package struct LoadResult: Sendable {
         return tally.wrong > 0 ? "\(tally.wrong) responses were wrong" : nil
     }
 
-    /// The latency quantile for a fraction from 0 to 1, in nanoseconds. Operations that were due but never sent count
-    /// as slower than all completed operations.
+    /// Returns the latency quantile for a fraction from 0 to 1, in nanoseconds. Operations that were scheduled but
+    /// never sent are treated as slower than all completed operations.
     /// - Parameter latency: the latencies of the run, or of one kind of operation in the run.
     /// - Returns: `nil` if the percentile falls among the operations that were never sent, or if `latency` is empty.
     func percentile(_ share: Double, _ latency: LatencyHistogram) -> UInt64? {
@@ -33,7 +33,7 @@ package struct LoadResult: Sendable {
         // operations.
         let all = responded * (1 + Double(tally.neverSent) / Double(tally.latency.count))
         let targetRank = max(1, (share * all).rounded(.up))
-        // Uses the midpoint between two ranks, so that rounding can't reach the next rank.
+        // Use the midpoint between two ranks, so that a rounding error cannot select the next rank.
         return targetRank <= responded ? latency.percentile((targetRank - 0.5) / responded) : nil
     }
 

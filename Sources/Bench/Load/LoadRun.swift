@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Puts load on servers and records the results.
+/// Runs a load test against a cluster and records the results.
 package enum LoadRun {
     package struct Progress: Sendable {
         package var stage: String
@@ -12,13 +12,13 @@ package enum LoadRun {
         package var total: Int
     }
 
-    /// Loads the records, warms up and measures, as the plan specifies.
+    /// Writes the initial records, warms up and measures, as the plan specifies.
     ///
     /// Connections and their threads exist only for the run. Broken connections are reopened, and their in-flight
     /// operations count as failed. The warm-up checks every response.
-    /// - Throws: `LoadError` if a server can't be reached at the start, if a record could not be loaded, or if a
-    ///   response during the warm-up was wrong or failed with anything but 503, because the later results would be
-    ///   meaningless.
+    /// - Throws: `LoadError` if a server can't be reached at the start, if an initial record could not be written, or
+    ///   if a response during the warm-up was wrong or failed with anything but 503. The measurement would be
+    ///   meaningless in these cases.
     package static func perform(
         _ plan: LoadPlan, progress: @escaping @Sendable (Progress) -> Void
     ) async throws -> LoadResult {
@@ -147,7 +147,7 @@ package enum LoadRun {
         } catch {
             result = .failure(error)
         }
-        // The reporter must not report after its stage.
+        // Wait for the progress task to finish, so that it cannot report after its phase has ended.
         reporter.cancel()
         _ = await reporter.result
         return try result.get()

@@ -1,26 +1,26 @@
 package import KVMeasure
 
-/// The results of the operations of one phase.
+/// The counts and latencies of the operations in one phase of a load test.
 package struct LoadTally: Sendable {
     /// A latency histogram for each kind of operation, in the order of `LoadOperation.allCases`. Latency is the time
-    /// from when an operation was due until its response. Failures are excluded. Responses after the phase's end are
-    /// included, so that slow operations are not missed.
+    /// from an operation's scheduled send time until its response. Failures are excluded. Responses after the phase's
+    /// end are included, so that slow operations are not missed.
     package private(set) var latencies = [LatencyHistogram](
         repeating: LatencyHistogram(), count: LoadOperation.allCases.count)
-    /// The number of successes within the phase.
+    /// The number of operations that completed without failure before the phase ended.
     package private(set) var done = 0
-    /// The number of conditional writes that lost to another client. They count as done, as do operations on missing
-    /// records.
+    /// The number of conditional writes that were rejected because another client wrote first. They are not failures,
+    /// so `done` includes them, as it does operations on missing records.
     package private(set) var conflicts = 0
     package private(set) var missing = 0
     /// The number of failed operations, by error name.
     package private(set) var failures: [String: Int] = [:]
-    /// The number of successes in each second of the phase.
+    /// The number of operations that completed without failure in each second of the phase.
     package private(set) var seconds: [Int] = []
     /// The number of operations sent, by server.
     package private(set) var sent: [Int]
-    /// The number of operations that were due within the phase, but for which no connection became free before it
-    /// ended.
+    /// The number of operations that were scheduled within the phase, but for which no connection became free before
+    /// the phase ended.
     package internal(set) var neverSent = 0
 
     init(servers: Int) { sent = [Int](repeating: 0, count: servers) }

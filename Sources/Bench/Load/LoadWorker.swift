@@ -3,10 +3,14 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Drives a set of connections on one event loop. Everything except `finished` is confined to that loop.
+/// Drives a set of the load generator's connections on one event loop. Everything except `finished` is confined to that
+/// loop.
 ///
-/// `@unchecked Sendable`: the worker is passed to the loop once, after which only the loop accesses it, and `finished`
-/// is atomic.
+/// In a closed loop, each connection sends its next request when it receives a response. In an open loop, operations
+/// are sent on a fixed schedule.
+///
+/// `@unchecked Sendable`: the worker is passed to the event loop once, after which only the event loop accesses it, and
+/// `finished` is atomic.
 final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of completed operations, for progress reports.
     let finished = Atomic<Int>(0)
@@ -19,7 +23,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     var random: BenchRandom
     private let stop: LoadStopFlag
     private var connections: [LoadConnection<Dialect>] = []
-    /// The connections that are waiting for an operation to become due, in an open loop.
+    /// The connections that are waiting for the next scheduled operation, in an open loop.
     private var idle = IdleConnectionQueue<Dialect>()
     /// The number of operations in flight.
     private var inFlight = 0
@@ -33,7 +37,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// The number of the phase's scheduled operations that have been sent, in an open loop.
     private var scheduled = 0
     private var sendTimer: Scheduled<Void>?
-    /// The loading progress for each server. There is a single cursor if every server serves every record.
+    /// The position in the loading phase, which writes the initial records, for each server. There is a single cursor
+    /// if every server serves every record.
     private var loading: [LoadCursor] = []
     private var inserting: [LoadCursor]
     private var inserted: [Int] = []
@@ -168,8 +173,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// Records a failure that belongs to no operation.
     func failed(_ name: String) { tally.fail(name) }
 
-    /// Gives a free connection its next operation, if one is due. Also called for a connection that can no longer be
-    /// used, because that connection's operation may have been the last of the phase.
+    /// Sends the next operation on a free connection, if it is time to send one. Also called for a connection that can
+    /// no longer be used: its operation may have been the last one in flight, and then the phase must finish.
     private func feed(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
@@ -180,7 +185,8 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         sendDue(phase)
     }
 
-    /// Sends the due operations over the free connections in turn, so that every server gets its share.
+    /// Sends the operations whose scheduled time has come. Uses the free connections in turn, so that every server gets
+    /// its share.
     private func sendDue(_ phase: LoadPhase) {
         var now = BenchClock.now()
         while now < phase.end, !idle.isEmpty {

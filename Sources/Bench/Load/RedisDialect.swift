@@ -1,7 +1,8 @@
 import KVMeasure
 import NIOCore
 
-/// Redis's protocol (RESP 2), for a server that holds the requested keys.
+/// Encodes the load generator's requests in Redis's protocol (RESP 2), and parses the replies. It does not follow
+/// redirects, so each request must go to the server that holds its key.
 struct RedisDialect: LoadDialect {
     private let names: LoadNames
     private let values: [[UInt8]]
@@ -68,7 +69,8 @@ enum RedisReply: Equatable {
     case bulk(Int)
     case none
 
-    /// - Returns: the reply and its length in bytes; `nil` when it is incomplete.
+    /// Parses the reply at the start of `bytes`.
+    /// - Returns: the reply and its length in bytes; `nil` if the reply is incomplete.
     static func read(_ bytes: ByteBufferView) throws(LoadProtocolError) -> (RedisReply, Int)? {
         guard let first = bytes.first else { return nil }
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\r")), bytes.index(after: end) < bytes.endIndex else {

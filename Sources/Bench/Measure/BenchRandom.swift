@@ -1,5 +1,5 @@
-/// xorshift64* (Vigna, 2016). It takes only a few instructions, so that choosing a key costs little compared with
-/// reading it.
+/// The pseudorandom number generator xorshift64* (Vigna, 2016). It takes only a few instructions, so that choosing a
+/// key costs little compared with reading the key.
 package struct BenchRandom: Sendable {
     private var state: UInt64
 

@@ -16,11 +16,11 @@ package enum HTMLText {
         return result
     }
 
-    /// A whole page without scripts or external resources, in the reader's preferred light or dark theme.
+    /// Builds a complete page without scripts or external resources, in the reader's preferred light or dark theme.
     /// - Parameters:
     ///   - colours: CSS custom properties with their values, for the light and the dark theme.
     ///   - style: CSS in addition to the built-in styles for tables and charts.
-    ///   - body: the escaped content below the title.
+    ///   - body: the HTML below the title. The caller must already have escaped its text.
     package static func page(
         title: String, colours: (light: String, dark: String), style: String, body: String
     ) -> String {
@@ -43,13 +43,13 @@ package enum HTMLText {
         """
     }
 
-    /// A list of names and values.
+    /// Builds a two-column table of names and values.
     package static func facts(_ facts: [(String, String)]) -> String {
         let rows = facts.map { "<tr><th>\(escape($0.0))</th><td>\(escape($0.1))</td></tr>" }
         return "<div class=\"scroll\"><table class=\"facts\">\(rows.joined())</table></div>\n"
     }
 
-    /// A table with a header row.
+    /// Builds a table with a header row.
     package static func table(_ head: [String], _ rows: [[String]]) -> String {
         let head = head.map { "<th>\(escape($0))</th>" }
         let rows = rows.map { "<tr>" + $0.map { "<td>\(escape($0))</td>" }.joined() + "</tr>\n" }

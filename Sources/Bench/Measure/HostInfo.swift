@@ -5,14 +5,15 @@ import KVSystem
 package enum HostInfo {
     package static let cpuCount = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
 
-    /// The number of bytes that this process has written to disk; `nil` if the kernel doesn't count them, as for a
-    /// directory on tmpfs.
+    /// The number of bytes that this process has written to any disk; `nil` if the kernel doesn't count writes to
+    /// `directory`, as on tmpfs.
     package static func bytesWritten(below directory: String) -> UInt64? {
         guard fileSystem(of: directory) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
         return field("write_bytes:", in: text)
     }
 
-    /// The resident memory of this process in bytes: private memory, and mapped files.
+    /// The resident memory of this process in bytes. `own` is private (anonymous) memory, and `mapped` is file-backed
+    /// and shared memory.
     package static func memory() -> (own: Int64, mapped: Int64)? {
         guard let text = contents("/proc/self/status"), let own = field("RssAnon:", in: text),
             let files = field("RssFile:", in: text), let shared = field("RssShmem:", in: text)
@@ -20,8 +21,8 @@ package enum HostInfo {
         return (Int64(own) << 10, Int64(files + shared) << 10)
     }
 
-    /// The private resident memory that this process is using, in bytes. The allocator first returns its free pages to
-    /// the system, because they would otherwise hide later allocations.
+    /// The private resident memory that this process is using, in bytes. This function first makes the allocator return
+    /// its free pages to the system, because their reuse would otherwise hide later allocations.
     package static func memoryInUse() -> Int64? {
         // Swift's Glibc module omits malloc.h. The null handle is RTLD_DEFAULT.
         if let trim = dlsym(nil, "malloc_trim") {
@@ -30,7 +31,7 @@ package enum HostInfo {
         return memory()?.own
     }
 
-    /// Names and values for the header of a report.
+    /// Describes the machine and the directory's file system, as names and values for the header of a report.
     package static func description(of directory: String) -> [(String, String)] {
         var system = utsname()
         var result = [("processors", String(cpuCount))]

@@ -4,7 +4,7 @@
 /// The layout is that of HDR histograms: exact below 256 ns, an error below 1/128 up to 73 minutes, and a constant size
 /// of 36 KiB. Longer durations are counted in the last bucket, but `longest` stays exact.
 package struct LatencyHistogram: Sendable, Hashable {
-    /// 2^7 buckets for each power of two.
+    /// The base-2 logarithm of the number of buckets for each power of two.
     private static let precision = 7
     private static let limit: UInt64 = 1 << 42
 

@@ -1,4 +1,5 @@
-/// Reads UTF-8 or UTF-16 text in chunks of UTF-8. The text must begin with a byte order mark or an ASCII character.
+/// Reads UTF-8 or UTF-16 text and returns it in chunks of UTF-8. The text must begin with a byte order mark or an ASCII
+/// character, because the first two bytes determine the encoding.
 struct TextInput {
     private enum Encoding { case utf8, utf16LittleEndian, utf16BigEndian }
 

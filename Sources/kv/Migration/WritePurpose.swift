@@ -1,15 +1,17 @@
 import KVProtocols
 
-/// The command that an `ImportWriter` serves.
+/// The command for which an `ImportWriter` writes. It determines how failed writes are retried and reported.
 enum WritePurpose {
     case importing
-    /// A restore. When it overwrites, it also rewrites equal values, which gives them new versions.
+    /// A snapshot restore. A restore that overwrites keys also rewrites unchanged values, which gives them new
+    /// versions.
     case restoring
 
     /// How long a restore waits for disk space. The space of the keys that it deletes is freed within a few flushes.
     static let spaceTimeout = Duration.seconds(12)
 
     /// Turns a rejection for lack of space into a permanent failure of the restore.
+    /// - Parameter effect: the start of the message, which states what could not be done.
     static func diskFullFailure(_ rejection: CommandFailure, _ effect: String) -> CommandFailure {
         var failure: CommandFailure = rejection
         failure.isTransient = false
@@ -21,7 +23,8 @@ enum WritePurpose {
 
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
 
-    /// Repeats `attempt` after temporary failures.
+    /// Runs `attempt`, and repeats it after temporary failures.
+    /// - Parameter key: the key that a failure message names.
     /// - Throws: the last failure, with the command's message and exit code.
     func run<Response>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws -> Response {
         if self == .restoring { return try await restore(key, retry, attempt) }
@@ -43,7 +46,7 @@ enum WritePurpose {
         return try await retry.run {
             "\(name) could not be written: \($0). Run the same command again to resume"
         } _: {
-            // Count from the start of the attempt, because the client itself retries until its timeout.
+            // Measure from the start of the attempt, because the client itself retries until its timeout.
             let began: ContinuousClock.Instant = retry.now()
             do { return try await attempt() } catch let failure as CommandFailure where failure.isDiskFull {
                 let since: ContinuousClock.Instant = fullSince ?? began

@@ -6,10 +6,11 @@ import KVProtocols
 /// Writes, reads and deletes a small and a large value through each node, as a client on this machine would.
 struct ClusterProbe: Sendable {
     private static let smallBytes: Int = 16
-    /// The size of the large value. It spans many packets, and more than one piece of a message on a peer link.
+    /// The size of the large value. The value spans many packets, and is split into several pieces when one node sends
+    /// it to another.
     private static let largeBytes: Int = 256 << 10
-    /// The TTL that removes a probe key if its delete fails. It exceeds the longest timeouts of a write and a read
-    /// combined.
+    /// The TTL that removes a probe key if its delete fails. It exceeds the maximum write timeout plus the maximum read
+    /// timeout.
     private static let ttlSeconds: Int = 180
 
     let map: MapDocument
@@ -49,7 +50,8 @@ struct ClusterProbe: Sendable {
             }
             row.write = ProbeReport.Step(since: start)
         } catch {
-            // A lower limit on the value size is not a fault, so retry with a smaller value.
+            // The cluster may be configured with a lower size limit. That is not a fault, so retry with a smaller
+            // value.
             if ["value_too_large", "body_too_large"].contains(error.problemCode), bytes > 1 {
                 return try await probe(node, bytes: bytes / 2)
             }
@@ -76,7 +78,7 @@ struct ClusterProbe: Sendable {
         return row
     }
 
-    /// A new key, if possible in a partition that the node leads, so that each node is also tested as a leader.
+    /// Returns a new key, if possible in a partition that the node leads, so that each node is also tested as a leader.
     private func key(for node: String) -> String {
         let leaderPartitions: Set<Int> = Set(
             map.partitions.filter { $0.leader ?? $0.members.first == node }.map(\.partition))

@@ -2,9 +2,10 @@ import KVClient
 import KVDocuments
 import KVServer
 
-/// The health that each node among a command's endpoints reports for itself. Used when no controller responds.
+/// Queries each of a command's endpoints for the health that the node reports about itself. Used when no controller
+/// responds.
 enum NodeViews {
-    /// The lines to print; empty if no node responds within a second.
+    /// Returns the lines to print; empty if no node responds within a second.
     static func lines(for target: TargetOptions) async -> [String] {
         let views: [NodeHealthDocument] = await withTaskGroup(of: NodeHealthDocument?.self) { group in
             for endpoint in target.endpoints {
@@ -16,7 +17,7 @@ enum NodeViews {
             }
             return await group.reduce(into: []) { if let view = $1 { $0.append(view) } }
         }
-        // A guessed port may belong to another cluster.
+        // If no URL was specified, the endpoints are default ports, which may belong to another cluster.
         let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.defaultURL }.map {
             let summary: String =
                 "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"

@@ -51,8 +51,8 @@ struct ProbeReport: Sendable {
         errors.forEach(Output.line)
     }
 
-    /// Inserts the field `probes` into the server's JSON without decoding it, because this release may not know all its
-    /// fields.
+    /// Inserts the field `probes` into `health`, the server's JSON health document. The document is not decoded,
+    /// because this release may not know all its fields.
     func json(in health: [UInt8]) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -15,8 +15,8 @@ extension AdviceDocument {
 }
 
 extension TargetOptions {
-    /// Adds `--url` to a suggested command if the current command had it. Otherwise the suggested command could reach a
-    /// different cluster.
+    /// Adds `--url` to a suggested command if the current command was run with `--url`. Otherwise the suggested command
+    /// could reach a different cluster.
     func addingURL(_ command: String) -> String {
         guard let url, !command.contains(" --url ") else { return command }
         return "\(command) --url \(Wording.shellWord(url))"

@@ -2,7 +2,8 @@ import ArgumentParser
 import FoundationEssentials
 import KVProtocols
 
-/// `name=value` on the command line, equivalent to `options` in the configuration file.
+/// Parses backend options that are given as `name=value` on the command line. They are equivalent to `options` in the
+/// configuration file.
 enum BackendOption {
     /// - Parameter plugin: the value of `--plugin`, which backends receive as an option.
     static func parse(_ texts: [String], plugin: String? = nil) throws -> [String: OptionValue] {
@@ -16,8 +17,8 @@ enum BackendOption {
         }
         guard let plugin else { return options }
         guard !plugin.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
-        // Make the path absolute, because a joined node saves it and may start in another directory. A bare name stays
-        // unchanged, because the dynamic loader searches for it.
+        // Make the path absolute, because a node that joins a cluster saves the path and may restart in another
+        // directory. A bare name stays unchanged, because the dynamic loader searches for it.
         let library: String = plugin.contains("/") ? URL(filePath: plugin).absoluteURL.path : plugin
         guard options.updateValue(.string(library), forKey: BackendFactory.libraryOption) == nil else {
             throw ValidationError("specify either --plugin or --option library=PATH, not both")
@@ -25,7 +26,7 @@ enum BackendOption {
         return options
     }
 
-    /// The value with the type that it would have in JSON.
+    /// Parses the text as a Boolean, a number or a string: the type that the value would have in JSON.
     private static func value(_ text: String) -> OptionValue {
         if text == "true" || text == "false" { return .boolean(text == "true") }
         if let integer = Int64(text) { return .integer(integer) }

@@ -26,15 +26,16 @@ struct CommandFailure: Error, Hashable {
     var code: Code
     /// The message to print; empty if everything was already printed.
     var message: String
-    /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily.
-    /// This does not mean that a write had no effect; `code` shows that.
+    /// Whether the same request may succeed shortly, because no server responded or a server rejected it temporarily. A
+    /// write may still have taken effect; `code` shows whether its outcome is unknown.
     var isTransient = false
-    /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may it be resent.
+    /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may the write be
+    /// resent.
     var hadNoEffect = false
     /// The HTTP status, if a kv server rejected the request.
     var status: Int?
-    /// The `code` of the server's problem document. Unlike `status`, it is kept when the failures of several endpoints
-    /// are combined.
+    /// The `code` field of the server's error response. Unlike `status`, it is kept when the failures of several
+    /// endpoints are combined.
     var problemCode: String?
 
     var isDiskFull: Bool { problemCode == "disk_full" }
@@ -45,12 +46,13 @@ struct CommandFailure: Error, Hashable {
         self.isTransient = isTransient
     }
 
-    /// The failure of a request that had no effect at any endpoint. The most specific exit code takes precedence.
+    /// Combines the failures of a request that had no effect at any endpoint. A specific exit code takes precedence
+    /// over `.error`.
     init(combining failures: [CommandFailure]) {
         let heading: String = "the request failed at every endpoint that was tried:"
         var messages: [String] = []
         for failure in failures {
-            // A failure may itself combine several.
+            // The failure may itself be a combination of failures, so remove its heading.
             let message = String(failure.message.trimmingPrefix(heading + "\n  "))
             if !message.isEmpty, !messages.contains(message) { messages.append(message) }
         }

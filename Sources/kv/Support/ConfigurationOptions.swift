@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVBackends
 import KVConfiguration
 
-/// Selects the configuration, for every command that reads one.
+/// The `--config` option and the loading of the configuration, for every command that reads a configuration.
 struct ConfigurationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -17,7 +17,8 @@ struct ConfigurationOptions: ParsableArguments {
         "KV_URL", "KV_CA", "KV_TOKEN", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
     ]
 
-    /// The values from flags and the environment, without those from the file.
+    /// Returns the settings that override those in the configuration file. They come from the environment, and callers
+    /// add their flags.
     func overrides() -> Overrides {
         Overrides(environment: ProcessInfo.processInfo.environment, alsoKnown: ConfigurationOptions.clientVariables)
     }
@@ -25,7 +26,7 @@ struct ConfigurationOptions: ParsableArguments {
     /// The path of the configuration file, if one was specified.
     func path(_ overrides: Overrides) -> String? { config ?? overrides.file }
 
-    /// Reads and validates the file, or the default configuration if there is no file.
+    /// Reads and validates the file, or the built-in configuration if there is no file.
     /// - Throws: `ConfigurationProblems`, which lists all problems together.
     func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
         let (text, source) = try read(overrides, warns: warns)
@@ -33,7 +34,8 @@ struct ConfigurationOptions: ParsableArguments {
             text: text, source: source, overrides: overrides, knownBackends: BackendRegistry.standard)
     }
 
-    /// The text of the file or of the default configuration, and its name in messages.
+    /// Returns the text of the file or of the built-in configuration, and the name by which messages refer to that
+    /// source.
     func read(
         _ overrides: Overrides, warns: Bool = true
     ) throws(ConfigurationProblems) -> (text: String, source: String) {

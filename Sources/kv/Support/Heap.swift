@@ -9,12 +9,13 @@ enum Heap {
     private static let variable: String = "GLIBC_TUNABLES"
     private static let settings: [String] = [
         "hugetlb=1",
-        // glibc calls `madvise` on a thread's arena only at its creation, so all 64 MiB must be mapped up front.
+        // glibc calls `madvise` on a thread's arena only when it creates the arena, so all 64 MiB of the arena must be
+        // mapped up front.
         "top_pad=\(64 << 20)",
         // Each arena takes at least one huge page.
         "arena_max=4",
-        // Each iteration of the core's event loop allocates and frees in bursts, which the default of 7 chunks per size
-        // cannot absorb.
+        // Each iteration of the node's event loop allocates and frees in bursts, which the default of 7 cached chunks
+        // per size cannot absorb.
         "tcache_count=256",
     ]
 
@@ -24,7 +25,8 @@ enum Heap {
         "MALLOC_PERTURB_", "MALLOC_TOP_PAD_", "MALLOC_TRIM_THRESHOLD_",
     ]
 
-    /// Whether `ulimit -d` is below 1 GiB. The arenas' padding counts towards that limit, although it is never touched.
+    /// Whether `ulimit -d` is below 1 GiB. The arenas' padding counts towards that limit, even though the padding is
+    /// never touched.
     private static var hasDataLimit: Bool {
         var limit = rlimit()
         return getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0 && limit.rlim_cur < 1 << 30

@@ -1,8 +1,8 @@
 import ArgumentParser
 import KVConfiguration
 
-/// Prepares the command line for the parser, which accepts options only after their subcommand and does not suggest
-/// subcommands.
+/// Prepares the command line for ArgumentParser, which by itself accepts options only after their subcommand and
+/// suggests nothing for a mistyped subcommand.
 enum Invocation {
     private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
     /// Suggestions for the command names that users of other stores try first.
@@ -11,7 +11,7 @@ enum Invocation {
     ]
 
     /// Parses the command line. If possible, only the named subcommand's parser is used, because building the tree of
-    /// all commands slows every start.
+    /// all commands slows down startup.
     static func parse(_ typed: [String]) throws -> any ParsableCommand {
         if let lock = Lock.parsePlain(typed) { return lock }
         let arguments = try normalized(typed)
@@ -27,7 +27,7 @@ enum Invocation {
         return try KV.parseAsRoot(arguments)
     }
 
-    /// Moves client options after the subcommand.
+    /// Moves client options such as `--url` from before the subcommand to after it.
     /// - Throws: `ValidationError` for a missing or unknown command.
     static func normalized(_ arguments: [String]) throws -> [String] {
         var rest = arguments[...]
@@ -45,7 +45,8 @@ enum Invocation {
             // `kv put KEY VALUE --version 1.2.3` would exit with 0 without writing anything.
             if path.isEmpty, word == "--version" { return ["version"] + rest.dropFirst() }
             if path.isEmpty, word == "help" {
-                // The parser would show the nearest parent's help for a mistyped command, as if it existed.
+                // Check the command names first. For a mistyped command, the parser would show the nearest parent's
+                // help, as if the command existed.
                 if rest.count > 1 { _ = try normalized(Array(rest.dropFirst())) }
                 return Array(rest)
             }
@@ -56,12 +57,13 @@ enum Invocation {
             command = child
             path.append(rest.removeFirst())
         }
-        // Printing the help would look like success to a service manager.
+        // Without a command, fail. Printing the help would look like success to a service manager.
         guard !path.isEmpty || !rest.isEmpty else { throw ValidationError("no command was specified") }
         return path + options + rest
     }
 
-    /// The message for a usage error that a command found while running. The parser would add the usage of `kv` itself.
+    /// Returns the message, with the command's usage, for a usage error that the command found while running. The
+    /// parser would add the usage of `kv` itself instead.
     static func message(for error: any Error, in command: any ParsableCommand.Type) -> String? {
         guard let error = error as? ValidationError, let path = path(to: command, from: KV.self) else { return nil }
         return """

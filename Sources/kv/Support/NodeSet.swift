@@ -2,17 +2,19 @@ import KVClient
 import KVDocuments
 import KVServer
 
-/// The nodes `NAME-0` to `NAME-(count - 1)`, which should be the only members with such names.
+/// A set of nodes named `NAME-0` to `NAME-(count - 1)`, such as the pods of a Kubernetes StatefulSet. `reconcile()`
+/// scales the cluster so that these are its only nodes with names of this form.
 struct NodeSet {
     static let maximumCount: Int = 256
-    /// The TTL of an invitation. It is long because a pod can wait a long time for a machine or a volume.
+    /// The TTL of an invitation to join the cluster. It is long because a pod can wait a long time for a machine or a
+    /// volume.
     private static let invitationSeconds: Int = 30 * 86_400
 
     let name: String
     let count: Int
     let client: CommandClient
 
-    /// Requests the changes that are still needed. It can be repeated after any failure.
+    /// Invites the missing nodes and drains the surplus nodes. Safe to call again after any failure.
     /// - Throws: a transient `CommandFailure` while the set must not be resized or restarted yet.
     func reconcile() async throws {
         guard try await client.document("/health", as: HealthDocument.self).active != nil else {
@@ -34,7 +36,8 @@ struct NodeSet {
         if !surplus.isEmpty { try requireReplicationFactor(factor, nodes: remaining.count + missing.count) }
         try await withdrawInvitations(sparing: Set(members.keys))
         for node in (0..<count).compactMap({ members[$0] }) where node.removing == true {
-            // The removal may just have finished. The next attempt then invites the node.
+            // Cancel the removal of a node that belongs to the set again. If the removal has just finished, the next
+            // attempt invites the node.
             guard try await sendIfKnown(.post, "/nodes/\(node.name)/undrain") else {
                 throw waiting("\(node.name) has left")
             }
@@ -56,8 +59,8 @@ struct NodeSet {
         return number
     }
 
-    /// Starts draining the surplus nodes, and throws a transient failure to wait for them. Checks the whole change
-    /// first, because the controller would reject only the last removal.
+    /// Starts draining the surplus nodes, and throws a transient failure so that the caller waits for the drain. Checks
+    /// first that enough healthy nodes remain, because the controller would reject only the last of the removals.
     private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
         let names: String = surplus.map(\.name).joined(separator: ", ")
         let unhealthy: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
@@ -68,7 +71,7 @@ struct NodeSet {
         }
         for node in surplus where node.removing != true {
             // Defer the removal until the node stops. A removed node fails every request, and clients stay connected to
-            // it until its pod stops.
+            // the node until its pod stops.
             _ = try await client.request(.delete, "/nodes/\(node.name)?after_stop=true")
         }
         throw waiting("draining \(names), which continues without this command\(problems); see `kv moves`")
@@ -82,8 +85,8 @@ struct NodeSet {
                 + "changed. Keep at least \(factor) nodes, or first run `kv policy --replicas \(nodes)`")
     }
 
-    /// Withdraws the invitations of an earlier scale-up whose nodes have not joined. Their numbers are contiguous with
-    /// the members' numbers.
+    /// Withdraws the invitations of an earlier scale-up whose nodes have not joined. The invited numbers and the
+    /// members' numbers together have no gaps, so the search ends at the first uninvited number above all members.
     private func withdrawInvitations(sparing members: Set<Int>) async throws {
         for number in count..<Self.maximumCount where !members.contains(number) {
             let wasInvited: Bool = try await sendIfKnown(.delete, "/nodes/\(name)-\(number)")
@@ -91,8 +94,8 @@ struct NodeSet {
         }
     }
 
-    /// Throws a transient failure while a partition of the node lacks a replica or a leader. Nothing else protects the
-    /// first step of a rolling restart, which Kubernetes takes even if other pods are down.
+    /// Throws a transient failure while a partition of the node lacks a replica or a leader. Only this check protects
+    /// the first step of a rolling restart, because Kubernetes restarts the last pod even if other pods are down.
     private func requireSafeToRestart(_ node: NodeDocument) async throws {
         guard node.state != .down, node.state != .failed else { return }
         let degradedPartitionCount: Int = try await client.document("/partitions", as: PartitionsDocument.self)

@@ -1,7 +1,7 @@
 import KVServer
 
-/// Prints results and messages without letting keys, values or server responses control the terminal. Data that goes to
-/// a pipe or a file is unchanged.
+/// Prints results and messages, and escapes control characters so that keys, values and server responses cannot control
+/// the terminal. Data that goes to a pipe or a file is unchanged.
 enum Output {
     static let isTerminal = Terminal.Stream.output.isTerminal
 
@@ -16,7 +16,8 @@ enum Output {
         sentences.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
     }
 
-    /// Formats a bare value. On a terminal it ends with a newline, so that the prompt starts on its own line.
+    /// Formats a value that is printed without its key. On a terminal it ends with a newline, so that the prompt starts
+    /// on its own line.
     static func value(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         isTerminal ? Array((escaped(String(decoding: bytes, as: UTF8.self)) + "\n").utf8) : bytes
     }
@@ -28,7 +29,8 @@ enum Output {
         return Array(shown.joined(separator: [UInt8(ascii: "\t")])) + [UInt8(ascii: "\n")]
     }
 
-    /// Formats a value for a row. On a terminal, a Redis record is replaced with its description.
+    /// Formats a value for a row. On a terminal, a value in the encoding of the Redis API is replaced with a one-line
+    /// description.
     static func field(_ value: [UInt8], of key: String, isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         guard isTerminal, let line = RedisView.line(key: key, value: value) else { return value }
         return Array(line.utf8)

@@ -11,7 +11,7 @@ enum Overview {
         ),
     ]
 
-    /// The help that these arguments request; `nil` if the parser should handle them.
+    /// Returns the help text that these arguments request; `nil` if the parser should handle them.
     static func text(for arguments: [String]) -> String? {
         switch arguments {
         case ["--help"], ["-h"], ["help"]: shortHelp

@@ -3,8 +3,8 @@ import FoundationEssentials
 import Glibc
 import KVEssentials
 
-/// `--force`, for commands that scripts repeat with the same file name. These commands replace their own earlier output
-/// without the flag.
+/// The `--force` flag of commands that write a file and that scripts run repeatedly with the same file name. These
+/// commands replace their own earlier output even without the flag.
 struct OverwriteOptions: ParsableArguments {
     private static let maximumLength: Int = 4 << 20
 

@@ -16,7 +16,7 @@ enum ParentWatch {
         }
     }
 
-    /// Starts the watch if the first argument is `flag`, and returns the arguments without it.
+    /// Starts watching the parent if the first argument is `flag`, and returns the arguments without the flag.
     static func startIfRequested(_ arguments: [String]) throws(StorageError) -> [String] {
         guard arguments.first == flag else { return arguments }
         try start()

@@ -8,7 +8,7 @@ extension ReplicationPolicy {
 }
 
 extension PolicyDocument {
-    /// The policy in force, and its source.
+    /// A description of the policy in force, and of where it was set.
     var text: String {
         let origin: String =
             source == .command
@@ -29,8 +29,8 @@ extension RedundancyDocument {
 }
 
 extension HealthDocument {
-    /// The policy, and the failures that the cluster can currently survive. Empty for an older release, or if there is
-    /// no cluster map.
+    /// Lines that describe the policy and the failures that the cluster can currently survive. Empty if the server runs
+    /// an older release, or if there is no cluster map.
     var policyLines: [String] {
         guard let policy, let unavailable, let redundancy else { return [] }
         let state: String =
@@ -47,7 +47,7 @@ extension HealthDocument {
 }
 
 extension ClusterConfiguration {
-    /// Describes the policy's effect on a cluster that is created from this configuration.
+    /// Lines that describe the policy's effect on a cluster that is created from this configuration.
     var policySummaryLines: [String] {
         guard
             let redundancy = PolicyForecast.redundancy(

@@ -20,7 +20,7 @@ final class ProgressBar {
     }
 
     /// Updates the bar for work that has no countable unit.
-    /// - Parameter share: 0 to 1.
+    /// - Parameter share: the completed part of the work, from 0 to 1.
     func show(_ stage: String, share: Double) { draw(stage) { _ in "\(ProgressBar.bar(share))  \(stage)" } }
 
     private func draw(_ stage: String, line: (_ elapsed: Duration) -> String) {

@@ -13,7 +13,7 @@ enum RawArguments {
     /// The arguments as text, starting with the binary's name. Invalid UTF-8 becomes replacement characters.
     static let all: [String] = typed.map { String(decoding: $0, as: UTF8.self) }
 
-    /// The original bytes of invalid arguments, by their text with replacement characters.
+    /// The original bytes of the arguments that are not UTF-8, keyed by their text with replacement characters.
     private static let invalid: [String: [UInt8]] = Dictionary(
         typed.filter { String(validating: $0, as: UTF8.self) == nil }.map { (String(decoding: $0, as: UTF8.self), $0) },
         uniquingKeysWith: { first, _ in first })
@@ -44,7 +44,7 @@ enum RawArguments {
         }
     }
 
-    /// A hint in addition to the parser's message for common mistakes.
+    /// Returns a hint to print after the parser's error message, if the arguments show a common mistake.
     static func hint(for arguments: some Sequence<String>) -> String? {
         let typed = arguments.prefix { $0 != "--" }
         if typed.contains("get"), typed.contains("--prefix") {

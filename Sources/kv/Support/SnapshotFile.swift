@@ -2,7 +2,7 @@ import Glibc
 import KVProtocols
 import KVSystem
 
-/// The source of a snapshot.
+/// The file or stream from which a snapshot is read.
 struct SnapshotInput {
     private let descriptor: Int32
     private let name: String
@@ -49,7 +49,7 @@ struct SnapshotInput {
     }
 }
 
-/// The destination of a snapshot. A file gets its final name only when it is complete and durable.
+/// The file or stream to which a snapshot is written. A file gets its final name only when it is complete and durable.
 struct SnapshotOutput {
     /// The file being written; `nil` for a stream.
     private let file: FileReplacement?

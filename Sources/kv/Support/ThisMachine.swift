@@ -16,7 +16,7 @@ enum ThisMachine {
     }
 
     /// Checks that the address is available by binding it and closing the socket.
-    /// - Throws: the error with which a server would fail to listen on the address.
+    /// - Throws: the error that a server would get if it tried to listen on the address.
     static func checkCanListen(on address: NetworkAddress) async throws {
         let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

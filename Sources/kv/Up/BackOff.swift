@@ -2,7 +2,7 @@
 struct BackOff {
     static let minimumDelay = Duration.milliseconds(250)
     static let maximumDelay = Duration.seconds(10)
-    /// A process that ran for this long counts as healthy.
+    /// The uptime after which a process is considered healthy, which resets the delay.
     static let healthyUptime = Duration.seconds(30)
 
     private var next = BackOff.minimumDelay

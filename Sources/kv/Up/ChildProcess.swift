@@ -127,7 +127,7 @@ final class ChildProcess: Sendable {
 // MARK: Output
 
 extension ChildProcess {
-    /// Lines longer than this arrive in pieces.
+    /// The maximum length of a line. Longer lines are delivered in pieces.
     private static let maximumLineLength = 64 << 10
 
     private static func readLines(_ descriptor: Int32, _ onLine: (Substring) -> Void) {

@@ -52,7 +52,7 @@ final class ClusterSupervisor: Service {
     func run() async throws {
         try await cancelWhenGracefulShutdown { [self] in
             guard let controller else { return try await runNodes() }
-            // The stream ends when all nodes have exited. Only then is the controller stopped.
+            // The stream signals that all nodes have exited, by ending. Only then is the controller stopped.
             let (nodesGone, gate) = AsyncStream<Never>.makeStream()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { [self] in
@@ -77,7 +77,7 @@ final class ClusterSupervisor: Service {
     }
 
     /// Keeps one process running until cancelled.
-    /// - Parameter mayStop: returns when the process may be stopped.
+    /// - Parameter mayStop: awaited after cancellation, before the process is stopped.
     private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
         let processSupervisor = ProcessSupervisor(
             member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },
@@ -89,7 +89,7 @@ final class ClusterSupervisor: Service {
         try await processSupervisor.run(mayStop: mayStop)
     }
 
-    /// Prints a line about a process, or from it, to the terminal.
+    /// Prints a message about a process, or a line of its output, to the terminal.
     private func show(_ name: String, _ line: String) {
         let padding = String(repeating: " ", count: longestNameLength - name.count)
         Output.note("\(name)\(padding) | \(Terminal.printable(line))")

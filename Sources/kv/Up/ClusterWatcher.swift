@@ -4,12 +4,13 @@ import KVHTTP
 import KVServer
 import Synchronization
 
-/// Reports the cluster's state on the terminal: once when it becomes healthy, and every event after that.
+/// Reports the cluster's state on the terminal: a summary when the cluster first becomes healthy, and every event after
+/// that.
 final class ClusterWatcher: Sendable {
     private static let interval = Duration.seconds(1)
     private static let startInterval = Duration.milliseconds(100)
-    /// How long after the start an unhealthy status is not reported, because nodes that have not registered yet are
-    /// normal at first.
+    /// The time after startup during which an unhealthy status is not reported, because the nodes need time to
+    /// register.
     private static let startupGracePeriod = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
@@ -41,7 +42,7 @@ final class ClusterWatcher: Sendable {
         return false
     }
 
-    /// Watches until cancelled.
+    /// Polls the cluster and prints its events and health changes until cancelled.
     func watch() async {
         var lastEvent: UInt64?
         var verdict: HealthDocument.Verdict?
@@ -102,7 +103,7 @@ final class ClusterWatcher: Sendable {
         Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
     }
 
-    /// The document at `path`; `nil` if the controller cannot provide it right now.
+    /// Fetches the document at `path`; `nil` if the controller cannot provide it right now.
     private func fetch<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
         for server in servers {
             do { return try await server.document(path, as: type) } catch { continue }

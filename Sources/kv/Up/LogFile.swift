@@ -12,7 +12,7 @@ final class LogFile {
     private var descriptor: Int32 = -1
     private var length = 0
 
-    /// Creates missing directories.
+    /// Opens the log file, and creates any missing parent directories.
     /// - Throws: `CommandFailure` if the file cannot be written.
     init(path: String) throws(CommandFailure) {
         self.path = path

@@ -9,7 +9,7 @@ struct ProcessSupervisor: Sendable {
     /// The time that a process has to stop before it is killed.
     static let stopTimeout = Duration.seconds(20)
 
-    /// One process: its display name, its arguments and its log file.
+    /// The description of a process to run: its display name, its arguments and its log file.
     struct Member: Hashable {
         var name: String
         var arguments: [String]
@@ -20,17 +20,18 @@ struct ProcessSupervisor: Sendable {
     let executable: String
     /// Whether the process is restarted after a failure.
     let restarts: Bool
-    /// Whether the cluster has ever been healthy. Until then, a process that cannot run fails the whole command,
-    /// because the configuration is most likely wrong.
+    /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a process that cannot
+    /// run fails the whole command, because the configuration is most likely wrong.
     let wasHealthy: @Sendable () -> Bool
-    /// Prints a line about the process, or from it, to the terminal.
+    /// Prints a message about the process, or a line of its output, to the terminal.
     let show: @Sendable (String) -> Void
-    /// Receives the ID of each new process, and `nil` when it has exited.
+    /// Called with the ID of each new process, and with `nil` when the process has exited.
     var note: @Sendable (pid_t?) -> Void = { _ in }
 
     /// Keeps the process running until cancelled, and then returns once it has stopped.
-    /// - Parameter mayStop: returns when the process may be stopped.
-    /// - Throws: `CommandFailure` if its log cannot be written, or if it fails before the cluster has been healthy.
+    /// - Parameter mayStop: awaited after cancellation, before the process is stopped.
+    /// - Throws: `CommandFailure` if the log cannot be written, or if the process fails before the cluster has been
+    ///   healthy.
     func run(mayStop: @escaping @Sendable () async -> Void) async throws(CommandFailure) {
         let log = Mutex(try LogFile(path: member.logPath))
         var backOff = BackOff()
@@ -41,7 +42,7 @@ struct ProcessSupervisor: Sendable {
                 let child = try ChildProcess(executable: executable, arguments: member.arguments) { [self] line in
                     log.locked { $0.append(line) }
                     if let level = LogLine.level(of: line), level < .warning { return }
-                    // `ClusterWatcher` prints the controller's events.
+                    // Skip the controller's events, because `ClusterWatcher` prints them.
                     if wasHealthy(), line.contains("kv.event") { return }
                     show(String(line))
                 }

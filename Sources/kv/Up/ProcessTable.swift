@@ -8,6 +8,7 @@ final class ProcessTable: Sendable {
 
     subscript(name: String) -> pid_t? { ids.locked { $0[name] } }
 
+    /// Records the process ID for a name.
     /// - Parameter id: `nil` when the process has exited.
     func note(_ id: pid_t?, for name: String) { ids.locked { $0[name] = id } }
 }

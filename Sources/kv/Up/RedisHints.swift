@@ -2,7 +2,7 @@ import KVConfiguration
 
 /// Describes how to reach the Redis databases of a configuration.
 enum RedisHints {
-    /// The listeners of each database, in the order of the file.
+    /// Returns the listeners of each database, in the order of the configuration file.
     static func databases(of cluster: ClusterConfiguration) -> [(name: String, listeners: [RedisConfiguration])] {
         let listeners = cluster.nodes.flatMap(\.redis)
         var unlisted = Dictionary(grouping: listeners, by: \.database)
@@ -10,7 +10,7 @@ enum RedisHints {
         }
     }
 
-    /// A `redis-cli` command for each database.
+    /// Returns two lines to print for each database: its addresses, and a `redis-cli` command that connects to it.
     static func lines(of cluster: ClusterConfiguration) -> [String] {
         databases(of: cluster).flatMap { name, listeners in
             let addresses = listeners.map(\.advertise)

@@ -4,8 +4,8 @@ import KVConformance
 import KVProtocols
 import KVServer
 
-/// The last case of `kv backend verify`, which runs a real node. It finds incompatibilities between the node and a
-/// backend. The conformance suite cannot find them, because it does not depend on the node.
+/// The last test case of `kv backend verify`. It runs a real node to find incompatibilities between the node and a
+/// backend. The conformance suite cannot find those, because the suite's module does not depend on the node.
 struct NodeCase {
     static let name = "a real node keeps its data across a clean stop and a kill"
 
@@ -15,8 +15,8 @@ struct NodeCase {
         case check(afterRound: Int)
     }
 
-    /// The steps, in order. Rounds 1 and 3 change keys that are already in the backend, and the stop and the kill
-    /// follow those rounds without a flush.
+    /// The steps, in order. Rounds 1 and 3 change keys that are already in the backend. The node is stopped after round
+    /// 1 and killed after round 3, without waiting for a flush.
     private static let steps: [(title: String, action: Action)] = [
         ("starting on an empty directory", .start),
         ("writing the first keys", .write(round: 0)),
@@ -35,7 +35,7 @@ struct NodeCase {
         ("stopping at the end", .stop),
     ]
 
-    /// Supplies the backend, its options, the directory and the seed.
+    /// The conformance suite that supplies the backend, its options, the directory and the seed.
     let suite: ConformanceSuite
 
     func run() async -> ConformanceVerification.Result {
@@ -43,7 +43,8 @@ struct NodeCase {
         var outcome: ConformanceOutcome?
         var failure = ""
         do {
-            // Only an open store is certain to report whether it is durable.
+            // Run an empty case first to find out whether the backend is durable, because only an open store is certain
+            // to report that.
             let precondition = try suite.run(ConformanceCase(NodeCase.name, needs: .durability) { _ in })
             if precondition == .passed {
                 let result: Result<Void, any Error>
@@ -97,11 +98,12 @@ struct NodeCase {
         }
     }
 
-    /// Kills the node, and returns the error with the node's last log lines.
+    /// Kills the node, and returns the error's message followed by the node's last log lines.
     private func explain(_ error: any Error, _ node: TrialNode) async -> String {
         var reason = NodeCase.message(of: error)
         do {
-            // A request can fail before the exit that caused it is noticed.
+            // If the node had already exited, report that too. A request can fail before the exit that caused the
+            // failure is noticed.
             if let termination = try await node.discard(), !reason.hasSuffix(termination.description) {
                 reason += "; the node \(termination)"
             }

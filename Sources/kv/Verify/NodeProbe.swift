@@ -2,12 +2,12 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 
-/// Reads the state of the node of `kv backend verify` over HTTP. Its waits have no timeout, so the caller must apply
-/// one.
+/// Reads over HTTP the state of the node that `kv backend verify` runs. The waiting methods have no timeout, so the
+/// caller must enforce a deadline.
 struct NodeProbe: Sendable {
     static let interval = Duration.milliseconds(20)
 
-    /// The reason codes of `/health` that a slow machine cannot cause.
+    /// The reason codes of `/health` that indicate a real fault, and that a slow machine cannot cause.
     private static let faults: Set = [
         "backend_corrupt", "records_corrupt", "replica_quarantined", "replicas_checking", "replicas_rebuilding",
         "scrub_unreadable", "storage_failed",

@@ -1,10 +1,10 @@
 import KVClient
 
-/// The rounds of writes of `NodeCase`, and the expected content after each round.
+/// The writes that `kv backend verify` sends to its node, in rounds, and the expected content after each round.
 struct NodeWorkload: Sendable {
     private static let keysPerRound = 100
     private static let largeKey = "large"
-    /// A node's default limit on the value size, which every backend has to support.
+    /// The size of the large value. It is a node's default maximum value size, which every backend has to support.
     private static let largeBytes = 1 << 20
 
     let store: StoreClient
@@ -21,7 +21,8 @@ struct NodeWorkload: Sendable {
         }
     }
 
-    /// Reads every key that was ever written, and lists all keys.
+    /// Checks the store against the content that is expected after the given round: reads every key that was ever
+    /// written, and then lists all keys.
     func check(afterRound last: Int) async throws {
         let latest = Dictionary((0...last).flatMap(changes(in:)).map { ($0.key, $0.value) }) { _, later in later }
         let expected = latest.sorted { $0.key < $1.key }

@@ -5,7 +5,8 @@ import KVClient
 import KVConformance
 import KVServer
 
-/// A cluster of one node with an embedded controller, which runs as a child process on loopback.
+/// The node that `kv backend verify` tests: a cluster of one node with an embedded controller, which runs as a child
+/// process on loopback.
 final class TrialNode {
     /// The time limit of each step. Only a node that hangs should reach it.
     static let stepTimeout = Duration.seconds(120)
@@ -21,7 +22,7 @@ final class TrialNode {
     init(_ backend: CompareCandidate, in directory: String) throws {
         let (client, peer, control) = (try ReservedPort(), try ReservedPort(), try ReservedPort())
         ports = [client, peer, control]
-        // The default transport would use KV_TOKEN and KV_CA.
+        // Use a transport without credentials, because the default transport would use KV_TOKEN and KV_CA.
         let transport = Transport(Access(), traces: false)
         probe = NodeProbe(
             endpoint: Endpoint(
@@ -78,7 +79,7 @@ final class TrialNode {
     }
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
-    /// - Returns: how the node exited, unless this call caused the exit.
+    /// - Returns: how the node exited; `nil` if this call caused the exit.
     func discard() async throws -> ChildProcess.Termination? {
         child?.forceKill()
         let termination = try await awaitExit()

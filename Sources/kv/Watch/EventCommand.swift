@@ -5,12 +5,13 @@ import KVProtocols
 import KVServer
 import KVSystem
 
-/// The command of `kv watch --exec`. Keys and values reach it as data, never as part of the shell's script.
+/// The shell command that `kv watch --exec` runs for each event. It receives the key in an environment variable and the
+/// value on standard input, never as part of the script.
 struct EventCommand: Sendable {
     let script: String
 
     /// Runs the command to completion, and prints a warning if it fails.
-    /// - Parameter change: `nil` for a reset.
+    /// - Parameter change: `nil` for a `reset` event, which means that changes may have been missed.
     func run(after change: Change?) async throws {
         let variables = [
             "KV_WATCH_EVENT": change?.kind.rawValue ?? "reset", "KV_WATCH_KEY": change?.key ?? "",

@@ -4,7 +4,8 @@ import KVDocuments
 import KVProtocols
 import KVServer
 
-/// The current keys for `kv watch --initial`.
+/// Lists the existing keys for `kv watch --initial`, and remembers their versions so that the watch can skip changes
+/// that the listing already showed.
 struct InitialKeys {
     /// The maximum number of versions to remember, which bounds memory. For keys beyond this limit, an older event may
     /// be printed after the listed value.
@@ -24,7 +25,7 @@ struct InitialKeys {
     /// Whether the last listing already included this change or a later change to its key.
     func covers(_ change: Change) -> Bool { versions[Array(change.key.utf8)].map { $0 >= change.version } ?? false }
 
-    /// Passes each key to `show` as a put. It waits for unavailable partitions instead of omitting their keys.
+    /// Passes each key to `show` as a put event. Waits for unavailable partitions instead of omitting their keys.
     mutating func list(_ show: (EventParser.Event) -> Void) async throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

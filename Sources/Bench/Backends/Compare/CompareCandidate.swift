@@ -2,7 +2,7 @@ package import KVProtocols
 
 /// A backend in a comparison, with the settings that a configuration file would give it.
 package struct CompareCandidate: Sendable {
-    /// Unique within the comparison: the type, or a name for a plugin.
+    /// A name that is unique within the comparison. It is the backend's type, unless the backend is a plugin.
     package let name: String
     package let type: String
     package let library: String?
@@ -17,7 +17,7 @@ package struct CompareCandidate: Sendable {
 
     static let examplePath = "data/worker1"
 
-    /// The configuration to paste, with an example path.
+    /// The value of a node's `backend` field with an example path, for the user to paste into a configuration file.
     package var configuration: String { configuration(path: Self.examplePath) }
 
     /// The value of a node's `backend` field, as JSON.

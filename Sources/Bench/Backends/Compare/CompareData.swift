@@ -8,8 +8,8 @@ package struct CompareData: Sendable {
     package static let maximumKeys = 5_000_000
     package static let maximumSize = 16 << 20
     package static let maximumSizes = 100
-    /// The limit in bytes on the keys and values of a sample. It also limits generated values, unless a key count is
-    /// given.
+    /// The limit in bytes on the keys and values that are sampled from a snapshot. It also limits generated values,
+    /// unless a key count is given.
     package static let budget = 128 << 20
 
     let keys: BenchKeys
@@ -42,15 +42,17 @@ package struct CompareData: Sendable {
     /// The length of a key and its value.
     func length(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
 
-    /// A key and the value of its first record.
+    /// Returns the key at `index` and its initial value.
     package func entry(_ index: Int) -> (key: Key, value: [UInt8]) {
         (keys.keys[index], values.value(index, number: UInt64(index + 1)))
     }
 
-    /// Writes the data to a file for the worker processes, which would otherwise have to sample and sort it again.
+    /// Writes the data to a file for the worker processes that run the comparison's steps. They would otherwise have to
+    /// sample and sort the data again.
     ///
-    /// The file holds the number of sizes (0 for a sample), the sizes, and then each key's length and bytes. In a
-    /// sample, each key is followed by the length and bytes of its value. Integers have 32 bits.
+    /// The file holds the number of value sizes (0 for data sampled from a snapshot), the sizes, and then each key's
+    /// length and bytes. In sampled data, each key is followed by the length and bytes of its value. Integers have 32
+    /// bits.
     package func write(to path: String) throws {
         var file = Data()
         func append(_ number: Int) { withUnsafeBytes(of: UInt32(number)) { file.append(contentsOf: $0) } }
@@ -67,7 +69,7 @@ package struct CompareData: Sendable {
     }
 
     /// Reads the file that `write` created.
-    /// - Throws: `.damaged` if it is truncated.
+    /// - Throws: `.damaged` if the file is truncated.
     package init(contentsOf path: String) throws {
         self = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped).withUnsafeBytes { file in
             let truncated = StorageError(.damaged, "the comparison's data file is truncated", path: path)

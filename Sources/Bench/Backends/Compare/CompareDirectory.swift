@@ -27,7 +27,8 @@ package struct CompareDirectory: Sendable {
             + "data disk"
     }
 
-    /// Compares the free space with a generous estimate for all stores, which exist at the same time.
+    /// Checks that the free space covers a generous estimate for the stores of all candidates, which exist at the same
+    /// time.
     /// - Throws: `.full` if there are not enough free bytes or inodes.
     package func checkSpace(
         for data: CompareData, _ candidates: [CompareCandidate], _ plan: ComparePlan
@@ -39,7 +40,8 @@ package struct CompareDirectory: Sendable {
         let hasFiles = candidates.contains { $0.type == "file" }
         let batches = CompareBatches(data)
         let records = Double(data.bytes + 64 * data.count)
-        // Allows for half-empty pages or levels, and for overwritten records that a backend has not yet reclaimed.
+        // Allow for half-empty B-tree pages or LSM levels, and for overwritten records that a backend has not yet
+        // reclaimed.
         let overwritten = Double(plan.rounds * batches.perRound * batches.size) / Double(data.count)
         let perStore = records * (2.5 + min(1, overwritten)) + Double(8 << 20)
         let needed = Double(candidates.count) * perStore + (hasFiles ? Double(data.count) * 4096 : 0)
@@ -59,7 +61,7 @@ package struct CompareDirectory: Sendable {
         }
     }
 
-    /// Runs `body` with a new subdirectory of mode 0700, and removes it afterwards, even after an error.
+    /// Runs `body` with a new subdirectory of mode 0700, and removes the subdirectory afterwards, even after an error.
     /// - Parameter onLeftover: receives the error if the subdirectory cannot be removed.
     package func withWorkspace<Value>(
         onLeftover: (StorageError) -> Void, _ body: (String) async throws -> Value

@@ -1,5 +1,5 @@
 /// Whether a backend keeps acknowledged writes through a power failure. A backend that does not sync wins every write
-/// benchmark, so a plugin is ranked only after it has passed a check.
+/// benchmark, so a plugin is ranked only after it has passed a durability check, which simulates power cuts.
 package enum CompareDurability: Codable, Hashable, Sendable {
     /// The backend ships with kvstore, and kvstore's tests cover it.
     case builtIn
@@ -13,7 +13,7 @@ package enum CompareDurability: Codable, Hashable, Sendable {
     /// Whether the backend may be ranked and recommended.
     package var isKnownDurable: Bool { self == .builtIn || self == .passed }
 
-    /// The value in the JSON output.
+    /// The name of this case in the JSON output.
     var status: String {
         switch self {
         case .builtIn: "built_in"

@@ -1,19 +1,20 @@
 import KVProtocols
 
-/// The explanation for a backend that is shown but not ranked. All its text is safe to print.
+/// The explanation of why a backend appears in the report but is not ranked. All its text is safe to print on a
+/// terminal.
 struct CompareExclusion {
     /// The footnote marker that follows the backend's name in tables and charts.
     static let mark = "*"
     private static let longestDetail = 400
 
-    /// One sentence without details.
+    /// The explanation in one sentence, without details.
     let summary: String
-    /// Sentences with the details.
+    /// The explanation with the messages of the durability check and of a failed measurement.
     let reason: String
     /// The command that tests the backend, quoted for a shell.
     let command: String
 
-    /// `nil` for a backend that is ranked.
+    /// Creates the explanation. Returns `nil` for a backend that is ranked.
     init?(_ row: CompareRow) {
         guard let exclusionReason = row.durability.exclusionReason else { return nil }
         let start = "\(row.candidate.name) is not ranked or recommended, because \(exclusionReason)"
@@ -34,8 +35,8 @@ struct CompareExclusion {
 
     var text: String { "\(introduction) \(command)" }
 
-    /// Keeps the first and the last line. The lines between them are a trace of system calls, which `kv backend verify`
-    /// prints.
+    /// Shortens an error message to its first and last line. The lines between them are a trace of system calls, which
+    /// the user can see with `kv backend verify`.
     private static func shortened(_ text: String) -> String {
         let lines = text.split(separator: "\n").map { $0.drop { $0 == " " } }
         let line = (Array(lines.prefix(1)) + Array(lines.dropFirst().suffix(1))).joined(separator: " ")

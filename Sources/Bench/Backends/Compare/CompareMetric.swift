@@ -10,15 +10,17 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
     case afterDeletes = "disk_bytes_after_deletes"
     case memory = "memory_bytes"
     case openTime = "open_ns"
-    /// The rate of reads and writes together, in the plan's proportion. This metric decides the recommendation.
+    /// The rate of reads and writes together, in the proportion that `ComparePlan.readPercent` sets. This metric
+    /// decides the recommendation.
     case mixed = "mixed_per_second"
 
-    /// The columns of the table and the panels of the chart.
+    /// The metrics that get a column in the table and a panel in the chart.
     static let shown = allCases.filter { $0 != .mixed }
 
     var isHigherBetter: Bool { [.reads, .writes, .mixed].contains(self) }
 
-    /// The smallest difference that matters, both as a factor and in the metric's unit.
+    /// The smallest difference between two backends that matters. A difference must reach both the factor and the
+    /// amount, which is in the metric's unit.
     var margin: (factor: Double, amount: Double) {
         switch self {
         case .reads, .writes, .mixed: (1.25, 0)

@@ -27,7 +27,8 @@ struct CompareBatches {
     private let bytes: Int
     /// The number of overwrites in one batch of a round: 64, or fewer to stay within about 1 MiB.
     let size: Int
-    /// The number of batches in one round: 100, or fewer to stay within about 64 MiB, or if the store is small.
+    /// The number of batches in one round. It is 100, but fewer if the store is small or the batches would exceed about
+    /// 64 MiB.
     let perRound: Int
 
     init(_ data: CompareData) {
@@ -38,8 +39,8 @@ struct CompareBatches {
         perRound = max(5, min(100, count / size, (64 << 20) / (size * mean)))
     }
 
-    /// The key indexes of the batches that load the store. Every key appears once, in random order but sorted within a
-    /// batch, which is how a node flushes its clients' writes.
+    /// The batches that load the store, as key indexes. Every key appears in one randomly chosen batch. Each batch is
+    /// sorted, because that is how a node flushes its clients' writes.
     var load: [[Int]] {
         var batches = [[Int]](repeating: [], count: max(1, min(200, count / 256), bytes / (8 << 20)))
         var random = BenchRandom(seed: 1)

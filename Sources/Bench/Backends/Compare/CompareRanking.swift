@@ -3,11 +3,11 @@ import KVMeasure
 /// One backend's results.
 package struct CompareRow: Sendable {
     package var candidate: CompareCandidate
-    /// One value per round, in order. Disk space has a single value.
+    /// The measured values of each metric, one per round and in order. The disk space metrics have a single value.
     package var samples: [CompareMetric: [Double]] = [:]
     package var durability: CompareDurability
-    /// The error that left the backend without samples. Only an unranked backend can fail without ending the
-    /// comparison.
+    /// The error that left the backend without samples. It is set only for an unranked backend, because a failure of a
+    /// ranked backend aborts the comparison.
     package var failure: String?
 
     package init(_ candidate: CompareCandidate) {
@@ -23,10 +23,11 @@ package struct CompareRow: Sendable {
     package func median(_ metric: CompareMetric) -> Double? { samples[metric].map { BenchSpread($0).median } }
 }
 
-/// Decides which differences between backends are real. Pure.
+/// Decides which differences between backends are real and not noise. It has no side effects.
 ///
-/// A machine's speed drifts, so only values of the same round are compared. One backend beats another if it is ahead
-/// in at least four fifths of the rounds, and by the metric's margin in the median round. Everything else is a tie.
+/// A machine's speed drifts, so only values of the same round are compared. One backend beats another if it is ahead in
+/// at least four fifths of the rounds, and ahead by the metric's `margin` in more than half of them. Everything else is
+/// a tie.
 package enum CompareRanking {
     /// The rows that are ranked: those of backends that are known to be durable.
     package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isKnownDurable) }
@@ -35,13 +36,14 @@ package enum CompareRanking {
     package static func best(at metric: CompareMetric, among all: [CompareRow]) -> [CompareRow] {
         let rows = ranked(all)
         let unbeaten = rows.filter { row in !rows.contains { beats($0, row, at: metric) } }
-        // Different rounds can decide different pairs, so the relation can have a cycle.
+        // `beats` is not transitive, because different rounds can decide different pairs. In a cycle, every row may be
+        // beaten.
         return unbeaten.isEmpty ? rows : unbeaten
     }
 
-    /// The best backend in the mixed workload. Ties are broken by the workload's more frequent operation, by disk space
-    /// and by memory, and finally in favour of the default backend.
-    /// - Returns: `nil` without ranked rows. `tieBreak` is the metric that decided a tie, if any.
+    /// Returns the best backend in the mixed workload. Ties are broken by the speed of the workload's more frequent
+    /// operation, then by disk space, then by memory, and finally in favour of the default backend.
+    /// - Returns: `nil` if no row is ranked. `tieBreak` is the metric that decided a tie, if any.
     package static func choice(
         among rows: [CompareRow], readPercent: Int
     ) -> (row: CompareRow, tieBreak: CompareMetric?)? {
@@ -57,7 +59,7 @@ package enum CompareRanking {
     package static func noiseWarning(_ rows: [CompareRow]) -> String? {
         let isNoisy = ranked(rows).contains { row in
             let rates = (row.samples[.mixed] ?? []).sorted()
-            // Ignores the slowest fifth of the rounds, because a win survives that many noisy rounds.
+            // Ignore the slowest fifth of the rounds, because a backend can lose that many rounds and still win.
             let usual = rates.dropFirst(rates.count / 5)
             return (usual.last ?? 0) > 2 * (usual.first ?? 0)
         }

@@ -1,7 +1,8 @@
 import KVMeasure
 
 extension CompareReport {
-    /// One page without scripts or external resources: the chart, the conclusions, the table and the method.
+    /// The report as an HTML page without scripts or external resources. It shows the chart, the conclusions, the table
+    /// and the method.
     package var html: String {
         let paragraph = { (text: String) in text.isEmpty ? "" : "<p>\(HTMLText.escape(text))</p>\n" }
         let head = ["backend"] + CompareMetric.shown.map { "\($0.heading.top) \($0.heading.bottom)" }

@@ -1,7 +1,8 @@
 import KVMeasure
 
 extension CompareReport {
-    /// The table and the conclusions in 80 columns. Commands and the JSON to paste are never wrapped.
+    /// The report for a terminal: the table and the conclusions, wrapped to 80 columns. Commands and the configuration
+    /// snippet are never wrapped.
     package var text: String {
         var paragraphs = [CompareText.wrapped(workload), table, CompareText.wrapped(legend)]
         for exclusion in exclusions {

@@ -1,6 +1,7 @@
 import KVMeasure
 
-/// The results of a comparison and the conclusions from them. `text`, `html`, `svg` and `json()` present them.
+/// The results of `kv backend compare` and the conclusions from them. `text`, `html`, `svg` and `json()` present them.
+/// Only backends that are known to be durable are ranked.
 package struct CompareReport: Sendable {
     package let plan: ComparePlan
     package let rows: [CompareRow]
@@ -15,7 +16,7 @@ package struct CompareReport: Sendable {
     private let dataSummary: String
     private let tieBreak: CompareMetric?
 
-    /// Fails if `rows` is empty.
+    /// Returns `nil` if `rows` is empty.
     package init?(
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
@@ -85,7 +86,7 @@ package struct CompareReport: Sendable {
         return scope + sentences
     }
 
-    /// Which backend to use, and why.
+    /// A sentence that states which backend to use, and why.
     package var recommendation: String {
         guard let choice else { return "No backend is recommended, because none of these is known to be durable." }
         guard rows.count > 1 else { return "Only \(choice.name) was measured." }

@@ -17,7 +17,8 @@ package struct CompareSampler {
     private let maximumKeys: Int
     private let maximumBytes: Int
     private var entries: [Entry] = []
-    /// The lowest hash that was evicted. Admitting a higher hash would favour small values.
+    /// The hash at which the last eviction cut the sample. Keys with this or a higher hash are rejected, because
+    /// admitting them into leftover space would favour small values.
     private var cutoff: UInt64?
     /// The length of the keys and values in memory.
     package private(set) var heldBytes = 0
@@ -41,7 +42,7 @@ package struct CompareSampler {
         if entries.count > maximumKeys + maximumKeys / 4 || heldBytes > maximumBytes + maximumBytes / 4 { evict() }
     }
 
-    /// The sample; `nil` if nothing was added.
+    /// Returns the sample; `nil` if nothing was added.
     package mutating func finish() -> CompareData? {
         evict()
         guard !entries.isEmpty else { return nil }

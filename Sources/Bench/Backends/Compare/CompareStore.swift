@@ -2,7 +2,7 @@ package import KVProtocols
 import KVMeasure
 
 /// One step of a comparison for one backend. Each step runs in a new process, so that no backend inherits another's
-/// memory or background threads. The steps of a store run in the order of the cases.
+/// memory or background threads. The steps run in the order in which the cases are declared.
 package enum CompareStep: Codable, Sendable {
     /// Opens an empty store, to find bad options before the work starts.
     case probe
@@ -15,7 +15,7 @@ package enum CompareStep: Codable, Sendable {
 /// The results of one step, by `CompareMetric`.
 package typealias CompareMetrics = [CompareMetric: Double]
 
-/// Runs the steps on one backend's store.
+/// Runs the steps of a comparison on one backend's store.
 package struct CompareStore {
     private let contender: BenchContender
     private let path: String
@@ -69,7 +69,7 @@ package struct CompareStore {
         }
     }
 
-    /// The workload with the content that the earlier steps left in the store.
+    /// Returns a workload whose expected content is what the load and the first `rounds` rounds left in the store.
     private func workload(afterRounds rounds: Int) -> BenchWorkload {
         var workload = BenchWorkload(keys: data.keys, values: data.values)
         workload.assumeStored(batches.load.joined())
@@ -77,8 +77,8 @@ package struct CompareStore {
         return workload
     }
 
-    /// Applies the batches and returns the bytes on disk after a restart, because backends truncate their own logs when
-    /// they restart.
+    /// Applies the batches, reopens and verifies the store, and returns its bytes on disk. The store is reopened first
+    /// because backends truncate their own logs when they restart.
     private func change(
         _ workload: BenchWorkload, _ batches: [[Int]], _ name: String, _ progress: (Double) -> Void,
         operations: (inout BenchWorkload, [Int]) -> [StorageOperation]
@@ -101,8 +101,8 @@ package struct CompareStore {
         let memory = HostInfo.memoryInUse()
         let start = BenchClock.now()
         let store = try BenchStore(contender, at: path, workload: workload)
-        // Releases this reference to the workload. Otherwise the first write would copy the workload's state, and the
-        // copy would count as the backend's memory.
+        // Release this function's reference to the workload. Otherwise the first write would trigger a copy-on-write of
+        // the workload's state, and the copy would be measured as the backend's memory.
         workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
         var metrics = try measure(store, overwrites, round: number, since: start)
         if let memory, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memory)) }
@@ -120,7 +120,7 @@ package struct CompareStore {
         }
         let reader = try store.target.reader()
         var warmUp = loop(0, seconds: plan.readSeconds / 3)
-        // A backend may defer part of its startup to the first read.
+        // The open time includes the first read, because a backend may defer part of its startup until then.
         try warmUp.reads(reader, count: 1)
         let opening = BenchClock.now() - start
         try warmUp.reads(reader)

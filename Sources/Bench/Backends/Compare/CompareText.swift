@@ -33,7 +33,7 @@ enum CompareText {
         }.joined()
     }
 
-    /// Wraps the text at spaces. A word that is longer than a line stays whole.
+    /// Wraps the text at spaces. A word that is longer than a line is not split.
     static func wrapped(_ text: String) -> [String] {
         var lines: [String] = []
         for word in text.split(separator: " ") {
