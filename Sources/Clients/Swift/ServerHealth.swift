@@ -7,14 +7,14 @@ package struct ServerHealth: Decodable, Sendable {
         var total: UInt32
     }
 
-    /// The request header that makes a control port respond to `/map` and `/health` without waiting for the active
-    /// controller. It has an `x-` prefix because servers reject unknown headers that begin with `kv-`.
+    /// The request header that makes a controller's port respond to `/map` and `/health` without waiting for the active
+    /// controller. The name has an `x-` prefix because servers reject unknown headers that begin with `kv-`.
     package static let probeHeader = "x-kv-probe"
 
     private var cluster: String
     private var peers: Peers?
     package var clusterID: String?
-    /// Only nodes send `node` and `controller`.
+    /// The node's name. Only nodes send this field and `controller`.
     package var node: String?
     package var controller: String?
 
@@ -23,7 +23,7 @@ package struct ServerHealth: Decodable, Sendable {
         case clusterID = "cluster_id"
     }
 
-    /// `nil` if the body is not a health document.
+    /// Parses the body of a `/health` response. Returns `nil` if the body is not a health document.
     init?(_ body: [UInt8]) {
         do { self = try JSONDecoder().decode(Self.self, from: Data(body)) } catch { return nil }
     }

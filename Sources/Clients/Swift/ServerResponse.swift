@@ -1,6 +1,6 @@
 package import NIOHTTP1
 
-/// A response from a server, which might not be part of the store.
+/// An HTTP response. The server that sent it might not belong to the store.
 package struct ServerResponse: Sendable {
     package var status: Int
     package var body: [UInt8]
@@ -13,9 +13,9 @@ package struct ServerResponse: Sendable {
     }
 
     /// Whether this is a node's response to a key request. Some servers return a web page for every path, and a key's
-    /// value may be anything, so only the header is reliable.
+    /// value may be anything, so only the `kv-served-by` header identifies a node reliably.
     package var isFromNode: Bool { !header("kv-served-by").isEmpty }
 
-    /// The field's first value; empty when there is none.
+    /// Returns the first value of the header `name`, or an empty string if the header is missing.
     package func header(_ name: String) -> String { headers.first(name: name) ?? "" }
 }

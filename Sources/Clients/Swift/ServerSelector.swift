@@ -7,7 +7,7 @@ internal import KVProtocols
 struct ServerSelector: Sendable {
     typealias Instant = ContinuousClock.Instant
 
-    /// One attempt's search for a server.
+    /// The criteria for choosing the server for one attempt of a call.
     struct Search: Sendable {
         var key: Key?
         /// Whether the server must have responded within `freshnessWindow`.
@@ -15,8 +15,8 @@ struct ServerSelector: Sendable {
         var began: Instant
         /// How long to wait for a probe of the preferred server before using a less suitable server.
         var headStart: Duration
-        /// Whether this is a retry. The server must then have responded since `began`, because one fault often affects
-        /// several addresses.
+        /// Whether the attempt is a retry. The server must then have responded since `began`, because one fault often
+        /// affects several addresses.
         var isRetry = false
         /// A random number that selects the node if no leader is known.
         var randomIndex = Int.random(in: 0..<Int.max)
@@ -76,7 +76,7 @@ struct ServerSelector: Sendable {
         let cutoff = max(search.began, now - Self.backoffs.first)
         for address in all where health[address]?.failure.map({ $0.at < cutoff }) ?? true { probe(address, now) }
         if all.contains(where: { isProbePending($0, search, now) }) { return .wait }
-        // A server that is not ready may still serve this key, or report why it cannot.
+        // As a last resort, use a server that is not ready. It may still serve this key, or report why it cannot.
         let degraded = all.filter { address in
             guard let failure = health[address]?.failure, failure.at >= cutoff else { return false }
             return failure.error.isDegradation
@@ -85,8 +85,7 @@ struct ServerSelector: Sendable {
         return all.contains { health[$0]?.probingSince != nil } ? .wait : .fail(failure)
     }
 
-    /// Why no server is usable. The error is permanent only if every address from the application has a permanent
-    /// error.
+    /// The error to report when no server is usable. It is permanent only if every seed address has a permanent error.
     var failure: StoreError {
         let errors = topology.seeds.map {
             health[$0]?.failure?.error ?? StoreError(.unavailable, "no response from \($0): the request timed out")
@@ -138,7 +137,7 @@ struct ServerSelector: Sendable {
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], let time = state.respondedAt else { return false }
         if topology.all.count == 1 { return true }
-        // While a probe is pending, responses from before the probe are ignored.
+        // While a probe is in flight, responses from before the probe are ignored.
         if let since = state.probingSince, time < since { return false }
         return !search.requiresRecentResponse || time >= search.began - (search.isRetry ? .zero : Self.freshnessWindow)
     }
@@ -170,6 +169,6 @@ struct ServerSelector: Sendable {
 }
 
 extension StoreError {
-    /// Whether a server of the right cluster reported a temporary problem.
+    /// Whether the error is a temporary problem that a server of the expected cluster reported.
     fileprivate var isDegradation: Bool { isRetryable && !code.isEmpty && code != Reply.wrongCluster }
 }

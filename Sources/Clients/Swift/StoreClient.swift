@@ -43,8 +43,8 @@ public struct StoreClient: Sendable {
         try self.init(addresses, access: access, timeout: timeout, discoversNodes: true)
     }
 
-    /// As above. If `discoversNodes` is `false`, the client connects only to `addresses`, never to the addresses in the
-    /// cluster map.
+    /// Like `init(_:access:timeout:)`. If `discoversNodes` is `false`, the client connects only to `addresses`, never
+    /// to the addresses in the cluster map.
     public init(
         _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10), discoversNodes: Bool
     ) throws(StoreError) {
@@ -61,7 +61,7 @@ public struct StoreClient: Sendable {
         self.init(seeds, Transport(access), timeout, discoversNodes: discoversNodes)
     }
 
-    /// As above, with the addresses as separate arguments.
+    /// Like `init(_:access:timeout:)` with an array, but takes the addresses as separate arguments.
     public init(
         _ addresses: String..., access: Access = Access(), timeout: Duration = .seconds(10)
     ) throws(StoreError) {
@@ -79,7 +79,7 @@ public struct StoreClient: Sendable {
         timeout = connection.timeout
     }
 
-    /// A client with a different timeout that shares this one's connections.
+    /// Returns a client that has a different timeout and shares this client's connections.
     /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is greater than 0 and at most a day.
     public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
         try Arguments.check(timeout: timeout)

@@ -6,7 +6,8 @@ package import KVProtocols
 /// had an effect.
 package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
-    /// Counts the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this process.
+    /// The counter of the locks and sessions in use. `nil` unless the connection's lifetime is tied to a node in this
+    /// process.
     var holders: HolderCounter? { get }
 
     /// The same connection with another timeout.
@@ -31,13 +32,15 @@ package protocol StoreConnection: Sendable {
         _ steps: [SessionStep], ttl: Duration, within limit: Duration
     ) async throws(StoreError) -> [SessionStep.Result]
 
+    /// Fetches one page of a listing.
     /// - Parameter cursor: the previous page's cursor; empty for the first page.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
-    /// Counts or deletes keys, and adds their number to `total`, which shows the progress even after an error.
+    /// Counts the selected keys, or deletes them if `deletes` is `true`. Adds the number of keys to `total`, so that
+    /// the caller sees the progress even after an error.
     func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
 
     /// Makes one attempt to start a watch.
-    /// - Throws: the code `bad_event_id` if the store does not know `position`.
+    /// - Throws: an error with the code `bad_event_id` if the store does not recognize `position`.
     func watch(
         _ target: WatchTarget, after position: String?, _ attempts: Attempts
     ) async throws(StoreError) -> any WatchSource

@@ -32,7 +32,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The store's stable error code, as listed in docs/reference/http.md. Empty if the store returned none, and
     /// `cancelled` for a cancelled task.
     public var code: String
-    /// Whether a write may still take effect. If not, nothing was and nothing will be written.
+    /// Whether a write may have taken effect, or still may. If `false`, nothing was written and nothing will be.
     public var mayHaveHappened: Bool
     /// For a conflict: the key's version; `nil` when it has no value.
     public var version: Version?
@@ -57,13 +57,13 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     static let cancelled = "cancelled"
 
-    /// The error of a call whose task was cancelled.
+    /// Returns the error for a call whose task was cancelled.
     package static func cancellation(isWrite: Bool, isSent: Bool) -> StoreError {
         let kind: Kind = !isWrite ? .unavailable : isSent ? .outcomeUnknown : .notApplied
         return StoreError(kind, "the call was cancelled", code: cancelled)
     }
 
-    /// The error for a failure that a node reports.
+    /// Creates the error for a failure that a node reports.
     /// - Parameters:
     ///   - status: the failure's HTTP status.
     ///   - outcome: the outcome of a write, if the node reports it.

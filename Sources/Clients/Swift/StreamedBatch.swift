@@ -4,10 +4,10 @@ internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// One request for several calls. The request is sent once, and each call receives its result as soon as the result
-/// arrives.
+/// One HTTP request that combines several client calls. The request is sent once. The response is streamed, and each
+/// call receives its result as soon as that result arrives.
 final class StreamedBatch: Sendable {
-    /// Whether the response shows that further batches to this server are worthwhile.
+    /// What the response shows about whether further batches to this server are worthwhile.
     enum Verdict {
         case worked
         /// The batch failed, or had values so large that separate requests are cheaper.
@@ -56,12 +56,13 @@ final class StreamedBatch: Sendable {
     private func finish(with response: ServerResponse) -> Verdict {
         let reply = Reply(response: response, address: address, isWrite: calls.first?.isWrite ?? false)
         let error: StoreError = response.status >= 400 ? reply.failure() : reply.foreignResponseError()
-        // The store rejects a whole batch for one invalid or forbidden operation, and applies none of it.
+        // The store rejects a whole batch if one operation is invalid or forbidden, and applies none of it. Each call
+        // then sends a separate request.
         let isRejected: Bool = 400..<500 ~= response.status && !error.mayHaveHappened && !error.code.isEmpty
         for call in calls { call.deliver(isRejected ? .alone(nil) : .failure(error)) }
         let (bytes, isMalformed) = progress.locked { $0 }
-        // Separate requests would have failed with the same temporary error, unless the store lacked memory for the
-        // batch.
+        // A temporary error does not count against batching, because separate requests would have failed too. The
+        // exception is `overloaded`: the store lacked memory for the batch.
         let isTemporary: Bool = error.isRetryable && !["", "overloaded"].contains(error.code)
         if response.status >= 500, isTemporary, !calls.isEmpty { return .worked }
         if response.status >= 500 || isRejected && error.code != "unknown_parameter" { return .notWorthwhile }
@@ -91,12 +92,13 @@ final class StreamedBatch: Sendable {
         response.body.removeFirst(start)
     }
 
-    /// Returns `false` for a result that does not belong to any of the calls.
+    /// Delivers a result to its call. Returns `false` if the result does not belong to any of the calls.
     private func deliver(_ streamed: StreamedResult, from server: String) -> Bool {
         guard calls.indices.contains(streamed.index), let result = streamed.result(of: calls[streamed.index].operation)
         else { return false }
         let isCutOff: Bool = result.error?.code == Reply.batchFullCode && !calls[streamed.index].isWrite
-        // Only a leader executes an operation, but any node can reject it.
+        // Only a leader executes an operation, but any node can reject it, so only a success shows that `server` is the
+        // leader.
         let leader: String? = streamed.leader ?? (result.error == nil ? server : nil)
         calls[streamed.index].deliver(isCutOff ? .alone(nil) : .result(result, leader: leader))
         return true

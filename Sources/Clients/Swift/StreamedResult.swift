@@ -15,7 +15,7 @@ struct StreamedResult {
     private var isAbsent: Bool = false
     private var problem: ProblemDocument?
 
-    /// The results of one line; `nil` if it is malformed.
+    /// Parses the results in one line of the response. Returns `nil` if the line is malformed.
     static func list(in line: UnsafeRawBufferPointer) -> [StreamedResult]? {
         var (json, results): (JSONScanner, [StreamedResult]?) = (JSONScanner(line), nil)
         do throws(JSONError) {
@@ -53,7 +53,7 @@ struct StreamedResult {
         if status >= 400, !isAbsent { problem = ProblemDocument(Array(line[start..<json.offset])) }
     }
 
-    /// `nil` if this is not a result of the operation.
+    /// Converts this result to a `BatchResult`. Returns `nil` if it is malformed or does not belong to `operation`.
     func result(of operation: BatchOperation) -> BatchResult? {
         guard key.elementsEqual(operation.key.utf8) else { return nil }
         switch (status, operation.action) {

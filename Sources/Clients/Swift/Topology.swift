@@ -15,7 +15,7 @@ struct Topology: Sendable {
     private var seedNodeNames: [ServerAddress: String] = [:]
     private var discovered: [String: [ServerAddress]] = [:]
     private var clusterID: String?
-    /// The leaders' names by partition, or by slot until the number of partitions is known.
+    /// The leaders' node names, by partition index. Until the number of partitions is known, they are indexed by slot.
     private var leaders: [Int: String] = [:]
     private var slotsPerLeader = 1
 
@@ -28,7 +28,7 @@ struct Topology: Sendable {
     /// The addresses in `seeds` that are, or may be, controllers.
     var mapSources: [ServerAddress] { seeds.filter { seedNodeNames[$0] == nil } }
 
-    /// The cluster ID that the server at a discovered address must have; `nil` for an address in `seeds`.
+    /// Returns the cluster ID that the server at a discovered address must have, or `nil` for an address in `seeds`.
     func requiredID(at address: ServerAddress) -> String? { seeds.contains(address) ? nil : clusterID }
 
     func leader(of key: Key) -> [ServerAddress]? { leaders[index(of: key)].flatMap { nodes[$0] } }
@@ -40,8 +40,8 @@ struct Topology: Sendable {
         rebuild(identifying: address)
     }
 
-    /// Adopts a controller's map, without the addresses that are malformed or would expose the token.
-    /// - Returns: whether the document is a valid map.
+    /// Adopts a controller's cluster map. Skips addresses that are malformed or would expose the token.
+    /// - Returns: whether `map` is valid.
     mutating func take(_ map: MapDocument, from address: ServerAddress, access: Access) -> Bool {
         let count = map.partitions.count
         guard 1...Slot.count ~= count, count.nonzeroBitCount == 1 else { return false }

@@ -7,13 +7,13 @@ internal import Synchronization
 extension HTTPClient {
     /// Sends a request once and collects the response, up to `Transport.maximumResponseLength`.
     ///
-    /// The error alone does not show whether a request was sent: a reset or an unreachable host can occur before or
-    /// after sending. Only the delegate API of the HTTP client reports whether it was sent.
+    /// An error does not show whether the request was sent: a reset or an unreachable host can occur before or after
+    /// sending. This method therefore uses the HTTP client's delegate API, which is the only API that reports it.
     ///
     /// The client must run on a single event loop. If a request and its connection are on different loops, the response
     /// can arrive before the request body is complete, and AsyncHTTPClient 1.37 traps if the connection then closes.
-    /// - Parameter connectDeadline: when the request is withdrawn if it has no connection yet. The connection attempt
-    ///   continues.
+    /// - Parameter connectDeadline: the time at which the request is withdrawn if it has no connection yet. The
+    ///   connection attempt continues.
     package func sendOnce(
         _ request: HTTPClient.Request, startingBy connectDeadline: NIODeadline? = nil, until deadline: NIODeadline,
         onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
@@ -36,8 +36,8 @@ extension HTTPClient {
             }
         } catch {
             var failure = TransportFailure(error)
-            // A timeout or a cancellation can be reported before the delegate learns that the request was sent. Other
-            // errors cannot.
+            // A timeout or a cancellation can be reported before the delegate learns that the request was sent, so
+            // `isSent` is reliable only for other errors.
             if !failure.isTimedOut, !failure.isCancelled {
                 failure.isUnsent = !tracker.isSent.load(ordering: .acquiring)
             }
@@ -64,7 +64,8 @@ extension HTTPClient {
     }
 }
 
-/// A body that is either sent or withdrawn, whichever comes first.
+/// A request body that can be taken only once: by the HTTP client to send it, or after a failure to prove that it was
+/// never sent.
 private final class PendingBody: Sendable {
     private let body: Mutex<ByteBuffer?>
 

@@ -5,8 +5,8 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
 
-/// Connections to any server of a cluster, with the credentials that it requires. Each request is sent once. The
-/// connections close when the last reference is released.
+/// An HTTP client for the servers of one cluster. It pools connections and adds the cluster's credentials. Each request
+/// is sent once. The connections close when the last reference to the transport is released.
 package final class Transport: Sendable {
     /// The response size limit in bytes. It fits the largest value that a cluster can allow, as base64, with the
     /// surrounding JSON.
@@ -18,6 +18,7 @@ package final class Transport: Sendable {
     package let access: Access
     private let pools: ConnectionPools
 
+    /// Creates a transport without connecting.
     /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
     package init(_ access: Access, traces: Bool = true) {
         self.access = access
@@ -61,7 +62,7 @@ package final class Transport: Sendable {
 
     /// Runs `request`, and retries it once if its TLS handshake failed and the CA file has since changed. The retry is
     /// safe because such a request was never sent.
-    /// - Parameter request: receives the TLS settings, or `nil` to use those of the pools.
+    /// - Parameter request: receives the TLS settings, or `nil` to use the connection pools' settings.
     private func retryingAfterCAChange<Value>(
         _ request: (TLSConfiguration?) async throws(TransportFailure) -> Value
     ) async throws(TransportFailure) -> Value {
@@ -77,7 +78,7 @@ package final class Transport: Sendable {
         }
     }
 
-    /// The headers that make every other cluster reject a request.
+    /// Returns the headers that make the servers of any cluster other than `clusterID` reject a request.
     package static func headers(clusterID: String?) -> [(String, String)] {
         clusterID.map { [("kv-cluster-id", $0)] } ?? []
     }
@@ -85,9 +86,9 @@ package final class Transport: Sendable {
     /// Opens a stream of server-sent events.
     /// - Parameters:
     ///   - id: the ID of the last event that was read, after which the server resumes.
-    ///   - heartbeatSeconds: as requested in `target`; 1 by default. The stream ends after twice that plus 8 s without
-    ///     data.
-    ///   - progress: whether a watch's heartbeats should report that it is behind.
+    ///   - heartbeatSeconds: the heartbeat interval that `target` requests; 1 by default. The stream ends if no data
+    ///     arrives for two intervals plus 8 s.
+    ///   - progress: whether a watch's heartbeats should report when the watch is lagging.
     ///   - limit: the timeout for opening the stream.
     /// - Returns: the events, or the response that the server sent instead.
     package func events(

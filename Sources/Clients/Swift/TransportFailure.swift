@@ -21,7 +21,7 @@ package struct TransportFailure: Error, Hashable {
     /// Whether the server closed the connection without a response, as some servers do when they expect TLS.
     package var isClosedByServer = false
 
-    /// - Parameter error: an error that the HTTP client raised or propagated.
+    /// Classifies an error that the HTTP client raised or propagated.
     package init(_ error: any Error) {
         switch error {
         case let error as HTTPClientError:
@@ -94,6 +94,6 @@ package struct TransportFailure: Error, Hashable {
         String(cString: strerror(error.errnoCode)).lowercased()
     }
 
-    /// These errors are permanent, because a retry would use the same address.
+    /// The errors for a malformed address. They are permanent, because a retry would use the same address.
     private static let invalidAddressErrors: [HTTPClientError] = [.invalidURL, .emptyHost, .emptyScheme]
 }

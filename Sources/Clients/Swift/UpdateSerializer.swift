@@ -15,7 +15,8 @@ final class UpdateSerializer: Sendable {
 
     private let last = Mutex<[String: Turn]>([:])
 
-    /// Waits for the key's previous update, until `deadline` or until the task is cancelled. Call `end` in any case.
+    /// Waits until the key's previous update has ended, `deadline` has passed, or the task is cancelled. The caller
+    /// must pass the result to `end` in every case.
     func begin(_ key: String, until deadline: ContinuousClock.Instant) async -> Turn {
         let turn = Turn()
         guard let previous = last.locked({ $0.updateValue(turn, forKey: key) }) else { return turn }

@@ -66,8 +66,8 @@ extension Comparison {
 /// Converts Swift values to and from their stored form. Errors give the location of a mismatch, but never quote the
 /// value.
 enum ValueCoding {
-    /// Encodes a value. Types are compared before any cast, because a cast to `[UInt8]` would also accept an empty
-    /// array of another type.
+    /// Encodes a value. It compares the exact type before any cast, because a cast to `[UInt8]` would also accept an
+    /// empty array of another type.
     static func encode<Value: Encodable>(_ value: Value, key: String) throws(StoreError) -> [UInt8] {
         // As JSON, an optional string would get quotes, and nil would become the text "null".
         guard !(Value.self is any OptionalValue.Type) else {

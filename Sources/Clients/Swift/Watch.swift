@@ -19,7 +19,7 @@ public struct Change: Hashable, Sendable {
 
     public var kind: Kind
     public var key: String
-    /// `nil` for a deletion, and when the watch doesn't include values.
+    /// The new value; `nil` for a deletion, and when the watch does not include values.
     public var value: [UInt8]?
     public var version: Version
     /// The expiry time in milliseconds since 1970; `nil` if the value does not expire.
@@ -27,8 +27,8 @@ public struct Change: Hashable, Sendable {
     /// The transaction's ID, which is the same for all of its changes. Those changes arrive consecutively. `nil` for a
     /// change that is not part of a transaction.
     public var transaction: String?
-    /// Whether this is the last change of its transaction that the watch delivers, or is not part of a transaction.
-    /// Older servers do not mark the end of a transaction.
+    /// Whether the watch delivers no further change of the same transaction. It is always `true` outside a transaction.
+    /// Older servers do not mark the end of a transaction, so it is `false` for all changes in their transactions.
     public var isLast = true
 
     package init(
@@ -98,7 +98,7 @@ public final class Watch: AsyncSequence, Sendable {
 
     private struct Positions {
         var position: String?
-        /// The position after the event that the reader has received, but may not have processed.
+        /// The position after the event that the reader has received, but may not have processed yet.
         var next: String?
     }
 
@@ -127,13 +127,13 @@ public final class Watch: AsyncSequence, Sendable {
 
         init(watch: Watch) { self.watch = watch }
 
-        /// - Returns: `nil` when the task is cancelled.
+        /// Waits for the next event. Returns `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
             watch.positions.locked { $0.position = $0.next }
             return try await next(converting: watch.take)
         }
 
-        /// The next item, without the cost of decoding its data. The position does not advance.
+        /// Returns the next item without the cost of decoding its data. The watch's position does not advance.
         mutating func nextItem() async throws(StoreError) -> WatchItem? {
             try await next(converting: { item throws(StoreError) -> WatchItem? in item })
         }
@@ -161,7 +161,7 @@ public final class Watch: AsyncSequence, Sendable {
             return nil
         }
 
-        /// - Returns: `nil` when the server has ended the stream.
+        /// Reads the next item, and connects first if necessary. Returns `nil` when the server has ended the stream.
         private mutating func read(_ attempts: Attempts) async throws(StoreError) -> WatchItem? {
             var stream: any WatchSource
             if let events {
@@ -189,7 +189,7 @@ public final class Watch: AsyncSequence, Sendable {
         }
     }
 
-    /// The event for the reader; `nil` for an item that only reports the position.
+    /// Records the item's position, and converts the item to an event for the reader. Returns `nil` for a heartbeat.
     private func take(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
         switch item {
         case .reset(let position):

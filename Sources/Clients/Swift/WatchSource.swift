@@ -6,21 +6,21 @@ package struct WatchTarget: Sendable {
     package let values: Bool
     /// The heartbeat interval; `nil` for the server's default.
     package var heartbeat: Duration?
-    /// Whether heartbeats must report that the stream is behind.
+    /// Whether heartbeats must report when the stream is lagging.
     var needsProgress = false
 }
 
 /// One message of a watch's stream.
 package enum WatchItem: Sendable {
     case reset(position: String?)
-    /// `decode` returns `nil` for an invalid message.
+    /// A change of a key, which is decoded on demand. `decode` returns `nil` for an invalid message.
     case change(Change.Kind, decode: @Sendable () -> Change?)
-    /// `isBehind`: the stream is still catching up, or cannot follow a partition.
+    /// A periodic message. `isBehind` means that the stream is still catching up, or cannot follow a partition.
     case heartbeat(position: String?, isBehind: Bool)
 }
 
-/// One stream of a watch, for one reader. It closes when it is released.
+/// One connection's stream of watch messages, for one reader. The stream closes when this value is released.
 package protocol WatchSource {
-    /// - Returns: `nil` when the node has ended the stream.
+    /// Waits for the next item. Returns `nil` when the node has ended the stream.
     mutating func next() async throws(StoreError) -> WatchItem?
 }

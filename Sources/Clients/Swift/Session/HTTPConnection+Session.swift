@@ -12,7 +12,7 @@ extension HTTPConnection {
         var attempts = Attempts(within: limit)
         return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
             var server = try await select(nil, requiresRecentResponse: true, attempts)
-            // The session's `limit` already leaves time for another server.
+            // The caller's `limit` already leaves time to try another server.
             server.reservesFailoverTime = false
             do throws(StoreError) {
                 return try await exchange(request, server, attempts) { reply throws(StoreError) in
@@ -20,7 +20,7 @@ extension HTTPConnection {
                 }
             } catch {
                 guard error.code == "unknown_path" else { throw error }
-                // A load balancer may choose another node only for a new connection.
+                // Close the connection, because a load balancer may choose another node only for a new connection.
                 request.headers = headers + [("connection", "close")]
                 let failure = StoreError(
                     .notApplied, "\(server.address) does not support sessions; upgrade the nodes to 0.5.0 or later",
@@ -39,7 +39,7 @@ extension HTTPConnection {
         guard results.count == operations.count, documents.count == operations.count else {
             throw reply.foreignResponseError()
         }
-        // The node may be cut off from a leader that other nodes can reach.
+        // Count a failed step as a failure of the node, which may be cut off from a leader that other nodes can reach.
         for case .failed(let error) in results { report(error, at: reply.address) }
         return results
     }
@@ -70,7 +70,8 @@ private struct SessionDocument: Encodable {
             }
         }
 
-        /// `nil` if the document is not a result of this operation.
+        /// Converts the server's result for this operation. Returns `nil` if `result` is malformed or belongs to
+        /// another operation.
         func result(_ result: BatchResultsDocument.Result) -> SessionStep.Result? {
             guard result.op == op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
             return switch result.status {

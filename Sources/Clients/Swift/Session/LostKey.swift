@@ -11,7 +11,7 @@ public struct LostKey: Hashable, Sendable, CustomStringConvertible {
 
     public let key: String
     public let reason: Reason
-    /// The last error of a request for an unconfirmed key, if there was one.
+    /// If `reason` is `unconfirmed`, the last error that a request for the key returned, if any.
     public let cause: StoreError?
 
     public var description: String {

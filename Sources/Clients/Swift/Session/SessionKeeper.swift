@@ -1,6 +1,7 @@
 internal import KVProtocols
 
-/// Sends the requests that a session's ledger produces.
+/// Does a session's I/O. It sends the puts, renewals and deletes that the state machine (`SessionLedger`) produces, and
+/// records their results there.
 struct SessionKeeper: Sendable {
     let ledger: Monitor<SessionLedger>
     private let connection: any StoreConnection
@@ -25,7 +26,8 @@ struct SessionKeeper: Sendable {
         }
     }
 
-    /// Renews until the ledger is closed. Requests overlap, so that retries do not delay the other keys.
+    /// Renews the keys until the session is closed. Requests may overlap, so that retrying one key does not delay the
+    /// other keys.
     func renew() async {
         await withDiscardingTaskGroup { group in
             while !ledger.read(\.isClosed) {
@@ -43,9 +45,11 @@ struct SessionKeeper: Sendable {
             await waitForIdle(Set(rest.keys), until: attempts.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
             let steps = try ledger.update { $0.beginPuts(rest, .now) }.get()
-            // A slow partition delays the receipts of all keys, which must arrive in time for a renewal.
+            // The timeout is at most half the TTL, because one slow partition delays the receipts of all keys, and they
+            // must arrive in time for a renewal.
             let limit = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
-            // Cancelling the request would lose the receipts that are needed to delete the keys.
+            // A separate task shields the request from cancellation, which would lose the receipts that are needed to
+            // delete the keys.
             let results = await Task { await send(steps, within: limit) }.value
             var errors: [StoreError] = steps.isEmpty ? [Self.busy] : []
             for (step, result) in zip(steps, results) {

@@ -3,13 +3,14 @@ internal import KVProtocols
 /// A session's state machine, without I/O or a clock. It decides which requests to send, and which keys are lost.
 ///
 /// Every step that a `begin` method returns must be passed to `finish`. Until then, no other step begins for that key.
+/// An *idle* key has no step in flight.
 struct SessionLedger: Sendable {
     typealias Instant = ContinuousClock.Instant
 
     static let maximumKeys = 1_000
     static let maximumValueBytes = 64 << 10
-    /// The maximum bytes of keys and values in one request. As base64, this fits the smallest body limit that a cluster
-    /// can have.
+    /// The maximum total size of the keys and values in one request. Even as base64, they fit the smallest body limit
+    /// that a cluster can have.
     private static let maximumRequestBytes = 512 << 10
 
     private struct HeldKey {
@@ -20,7 +21,8 @@ struct SessionLedger: Sendable {
         var isRetry = false
         /// Whether a renewal with this receipt has an unknown outcome.
         var isInDoubt = false
-        /// Whether the application has deleted the key, which is then neither renewed nor reported as lost.
+        /// Whether the application has requested the key's deletion. The key is then neither renewed nor reported as
+        /// lost.
         var isAbandoned = false
         var failure: StoreError?
     }
@@ -28,7 +30,7 @@ struct SessionLedger: Sendable {
     let ttl: Duration
     private var heldKeys: [Key: HeldKey] = [:]
     private(set) var busy: Set<Key> = []
-    /// The lost keys, oldest first, and at most `maximumKeys`.
+    /// The most recently lost keys, at most `maximumKeys` of them, oldest first.
     private(set) var lost: [LostKey] = []
     private(set) var isClosed = false
 
@@ -66,8 +68,8 @@ struct SessionLedger: Sendable {
         return .success(begin(steps))
     }
 
-    /// Returns the renewals to send now. A regular renewal includes all idle keys, so that they share one request from
-    /// then on.
+    /// Returns the renewals to send now. Unless only retries are due, all idle keys are renewed together, so that they
+    /// share one request from then on.
     mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
         expire(now)
         let idle = renewable
@@ -89,7 +91,7 @@ struct SessionLedger: Sendable {
             })
     }
 
-    /// Ends puts and renewals, and returns the keys to delete.
+    /// Stops further puts and renewals, and returns the keys to delete.
     mutating func close(_ now: Instant) -> Set<Key> {
         expire(now)
         isClosed = true

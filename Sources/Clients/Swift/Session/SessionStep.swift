@@ -13,7 +13,8 @@ package struct SessionStep: Hashable, Sendable {
         case deleted
         case gone
         case replaced
-        /// Nothing was written, but the key looks as if an earlier renewal with the same receipt was applied.
+        /// Nothing was written, but the key looks as if an earlier renewal with the same receipt was applied. `receipt`
+        /// identifies that write.
         case outdated(receipt: String)
         case failed(StoreError)
     }

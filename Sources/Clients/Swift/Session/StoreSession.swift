@@ -32,7 +32,7 @@ public final class StoreSession: Sendable {
     /// cleans up.
     private let renewals: Task<Void, Never>
 
-    /// The caller must `close` the session.
+    /// Starts a session. The caller must end it with `close`.
     package init(_ store: StoreClient, ttl: Duration) throws(StoreError) {
         try Self.validate(ttl: ttl, [])
         let keeper = SessionKeeper(store.connection, ttl: ttl)
@@ -86,7 +86,7 @@ public final class StoreSession: Sendable {
     /// - Returns: `nil` if the task is cancelled or the session has ended.
     public func waitForLoss() async -> [LostKey]? { await waitForLoss(onRenewal: {}) }
 
-    /// - Parameter onRenewal: called whenever `deadline` may have changed.
+    /// Like `waitForLoss()`, and calls `onRenewal` whenever `deadline` may have changed.
     package func waitForLoss(onRenewal: () -> Void) async -> [LostKey]? {
         while !Task.isCancelled {
             let (lost, deadline, isClosed) = keeper.current { ($0.lost, $0.deadline, $0.isClosed) }
@@ -98,7 +98,8 @@ public final class StoreSession: Sendable {
         return nil
     }
 
-    /// The time until which all keys are confirmed. It is the current time if a key is lost, or if there are no keys.
+    /// The time until which all keys are confirmed to exist. It is the current time if a key is lost, or if there are
+    /// no keys.
     package var deadline: ContinuousClock.Instant { keeper.current { $0.lost.isEmpty ? $0.deadline : nil } ?? .now }
 
     package func put(pairs: [(String, [UInt8])]) async throws(StoreError) { try await keeper.put(Self.values(pairs)) }

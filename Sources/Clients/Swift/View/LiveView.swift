@@ -14,7 +14,7 @@ extension StoreClient {
     ) async throws -> Value {
         guard maximumBytes > 0 else { throw StoreError(.invalid, "maximumBytes must be greater than 0") }
         let state = Monitor(ViewState(maximumBytes: maximumBytes))
-        // Not a child task, because the view must stay current while a cancelled body cleans up.
+        // This is not a child task, because the view must stay current while a cancelled body cleans up.
         let feeder = Task { await ViewFeeder(connection: connection, prefix: prefix, state: state).run() }
         let view = LiveView(state: state)
         let result: Result<Value, any Error>
@@ -36,9 +36,9 @@ extension StoreClient {
 /// The view lags behind the cluster, so reads are not linearizable. Between resets of its watch, no key reverts to an
 /// older version. During an outage, the view keeps its last state.
 ///
-/// Iterating yields the current snapshot, and another whenever the keys or `isCurrent` have changed. A slow reader
-/// skips to the latest snapshot. The iteration ends with the view or on cancellation, and throws if an error ended the
-/// view.
+/// Iterating yields the current snapshot, and a new snapshot whenever the keys or `isCurrent` have changed. A slow
+/// reader skips to the latest snapshot. The iteration ends when the view ends or the task is cancelled, and throws if
+/// an error ended the view.
 public struct LiveView: AsyncSequence, Sendable {
     public typealias Element = ViewSnapshot
     public typealias Failure = StoreError
@@ -48,7 +48,7 @@ public struct LiveView: AsyncSequence, Sendable {
     /// The entry for a full key, including the prefix. Use `snapshot` to read several keys consistently.
     public subscript(key: String) -> Entry? { state.read { $0.snapshot[key] } }
 
-    /// All keys. Cost: O(1), but the next change copies the map if the snapshot is still in use.
+    /// A snapshot of all entries. Cost: O(1), but the next change copies all entries if the snapshot is still in use.
     public var snapshot: ViewSnapshot { state.read(\.snapshot) }
 
     /// Whether the view is connected, and following all partitions. An unresponsive server is detected after 10 s.

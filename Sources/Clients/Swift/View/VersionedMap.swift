@@ -1,20 +1,22 @@
 internal import KVProtocols
 
-/// A map whose keys only move to newer versions, regardless of the order in which listings and repeated events arrive.
+/// The entries of a live view. A key only ever moves to a newer version, regardless of the order in which listed
+/// entries and repeated watch events arrive.
 struct VersionedMap: Sendable {
     /// The estimated memory overhead of each key.
     private static let overheadBytes = 128
 
     private(set) var entries: [[UInt8]: Entry] = [:]
     private(set) var bytes = 0
-    /// The deletions after which an older put may still arrive, each with the stream that last delivered it.
+    /// The deletions after which an older put may still arrive. Each has the number of the watch stream that last
+    /// delivered it.
     private var tombstones: [[UInt8]: (version: Version, stream: Int)] = [:]
 
     var tombstoneCount: Int { tombstones.count }
 
     static func size(key: String, value: [UInt8]?) -> Int { key.utf8.count + (value?.count ?? 0) + overheadBytes }
 
-    /// Returns whether the entries changed.
+    /// Stores the entry unless the map has the same or a newer version of its key. Returns whether the entries changed.
     @discardableResult mutating func put(_ entry: Entry) -> Bool {
         let key = Array(entry.key.utf8)
         if let known = entries[key]?.version ?? tombstones[key]?.version, known >= entry.version { return false }
@@ -24,7 +26,8 @@ struct VersionedMap: Sendable {
         return true
     }
 
-    /// Returns whether the entries changed.
+    /// Applies a change from the watch stream with the number `stream`, unless the change is outdated. Returns whether
+    /// the entries changed.
     mutating func apply(_ change: Change, from stream: Int) -> Bool {
         if change.kind == .put {
             return put(
@@ -38,7 +41,7 @@ struct VersionedMap: Sendable {
         return true
     }
 
-    /// Removes the tombstones that `stream` delivered. A stream's position is past its own deletions, but not
-    /// necessarily past those of an earlier stream.
+    /// Removes the tombstones that `stream` delivered. The other tombstones stay, because a stream's position is past
+    /// the deletions that it delivered, but not necessarily past the deletions of an earlier stream.
     mutating func forgetDeletions(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
 }

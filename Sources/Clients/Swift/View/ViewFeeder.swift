@@ -1,11 +1,11 @@
-/// Runs the watch and the listings of a live view. They are concurrent, so that a long listing does not make the watch
-/// fall behind and reset again.
+/// Keeps a live view up to date by running its watch, and a listing after each reset. The two run concurrently, so that
+/// a long listing does not make the watch fall behind and reset again.
 struct ViewFeeder: Sendable {
     let connection: any StoreConnection
     let prefix: String
     let state: Monitor<ViewState>
 
-    /// Returns when the view has ended.
+    /// Runs the watch and the listings until the view has ended.
     func run() async {
         await run(until: { $0.isEnded }) {
             async let listings: Void = listAfterResets()
@@ -34,7 +34,7 @@ struct ViewFeeder: Sendable {
                 WatchTarget(text: prefix, isKey: false, values: true, needsProgress: true), after: position,
                 Attempts(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {
-                // Decoding a large value under the lock would block readers.
+                // Decode the change before taking the lock, because decoding a large value would block readers.
                 if case .change(let kind, let decode) = item { item = .change(kind) { [change = decode()] in change } }
                 state.update { $0.take(item) }
             }

@@ -1,8 +1,9 @@
-/// A live view's state machine, without I/O or a clock.
+/// A live view's state machine, without I/O or a clock. It merges a listing of the keys with the events of a watch
+/// stream.
 ///
 /// A listing is not a snapshot: it can contain half of a transaction, and be ahead of the stream. After a reset, the
-/// listing and the events are therefore merged without being published. The result is published when a stream that was
-/// opened after the listing has caught up. The earlier stream cannot prove that it has caught up, because its
+/// listing and the events are therefore merged without being shown to readers. The result is shown once a stream that
+/// was opened after the listing has caught up. The earlier stream cannot prove that it has caught up, because its
 /// heartbeats may predate the listing.
 struct ViewState: Sendable {
     enum Phase: Sendable {
@@ -12,7 +13,7 @@ struct ViewState: Sendable {
         case catchingUp, following
     }
 
-    /// Changes whenever the state that readers see changes.
+    /// A value that changes whenever the state that readers see changes.
     struct Revision: Equatable, Sendable {
         let changes: Int
         let isCurrent: Bool
@@ -30,7 +31,7 @@ struct ViewState: Sendable {
     private var isCaughtUp = false
 
     private(set) var phase = Phase.awaitingReset
-    /// The number of resets, which identifies the listing that is currently needed.
+    /// The number of resets so far. It identifies the listing that is currently needed.
     private(set) var resets = 0
     private(set) var position: String?
     private(set) var needsNewStream = false
@@ -52,7 +53,7 @@ struct ViewState: Sendable {
 
     func wantsListing(_ reset: Int) -> Bool { phase == .listing && reset == resets && !isEnded }
 
-    /// Call before connecting. Returns the position to resume from.
+    /// Records that a new stream is about to connect. Returns the position to resume from.
     mutating func beginStream() -> String? {
         stream += 1
         needsNewStream = false
@@ -60,7 +61,7 @@ struct ViewState: Sendable {
         return position
     }
 
-    /// Call when the stream has ended. Discards an incomplete transaction, which the next stream repeats from its
+    /// Records that the stream has ended. Discards an incomplete transaction, which the next stream repeats from its
     /// start.
     mutating func endStream() {
         isCaughtUp = false

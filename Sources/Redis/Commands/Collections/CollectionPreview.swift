@@ -29,7 +29,7 @@ package struct CollectionPreview {
             }
         }
 
-        /// Trees use point reads only.
+        /// Returns no keys, because trees use only point reads.
         func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) { ([], nil) }
     }
 
@@ -39,9 +39,10 @@ package struct CollectionPreview {
     private let limit: Int
     private var records: [Key: Record] = [:]
 
-    /// Creates a preview of the collection whose head is `head`.
+    /// Creates a preview of a collection.
     /// - Parameters:
     ///   - key: the Redis key, for error messages.
+    ///   - head: the collection's main record, which links to the records that store its pages.
     ///   - limit: the maximum number of elements to return. Each step starts from the head, so keep the limit small.
     package init(key: Bytes, head: Entry, layout: KeyLayout, limit: Int) {
         self.key = key

@@ -23,7 +23,7 @@ enum HashCommands {
 
     // MARK: Writing
 
-    /// Returns the number of new fields.
+    /// Sets the fields in `arguments`, and returns the number of new fields.
     private static func set(_ arguments: [Bytes], _ context: CommandContext) throws -> Int {
         guard arguments.count.isMultiple(of: 2) else { throw CommandError.arity(arguments[0].keyword) }
         let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)

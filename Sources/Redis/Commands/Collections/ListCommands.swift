@@ -106,13 +106,14 @@ enum ListCommands {
         return options.count == nil ? found.first ?? .null : .array(found)
     }
 
-    /// Converts an index to a rank; `nil` if it is out of range. A negative index counts from the end.
+    /// Converts a Redis index to a rank (a position counted from 0), or returns `nil` if it is out of range. A negative
+    /// index counts from the end.
     private static func rank(_ index: Int64, count: Int) -> Int? {
         let rank = Int(index) + (index < 0 ? count : 0)
         return (0..<count).contains(rank) ? rank : nil
     }
 
-    /// The existing ranks between two inclusive indices.
+    /// Converts two inclusive Redis indices to a range of ranks, clamped to the list.
     private static func ranks(_ start: Int64, _ stop: Int64, count: Int) -> Range<Int> {
         let first = max(Int(start) + (start < 0 ? count : 0), 0)
         let last = min(Int(stop) + (stop < 0 ? count : 0), count - 1)
@@ -127,7 +128,7 @@ private struct PositionOptions {
     private(set) var skipped = 0
     /// The COUNT option. Without it, this is `nil` and the reply is not an array.
     private(set) var count: Int?
-    /// The number of elements to examine.
+    /// The MAXLEN option: the maximum number of elements to examine.
     private(set) var maximumLength = Int.max
 
     init(_ arguments: ArraySlice<Bytes>) throws {

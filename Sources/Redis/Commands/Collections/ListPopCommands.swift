@@ -15,7 +15,7 @@ enum ListEnd {
 
     func push(_ element: Bytes, onto list: Tree) throws { try list.insert(element, at: self == .left ? 0 : list.count) }
 
-    /// Removes at most `count` elements, the outermost first.
+    /// Removes and returns at most `count` elements, starting at this end.
     func pop(_ count: Int, from list: Tree) throws -> [Bytes] {
         let range = self == .left ? list.ranks.prefix(count) : list.ranks.suffix(count)
         let elements = try list.items(in: range, reversed: self == .right, .values).map(\.value)

@@ -1,12 +1,12 @@
 import KVProtocols
 
-/// MEMORY USAGE reports the bytes of a key's records on one replica, without the backend's overhead. The pages of a
-/// collection are estimated from a sample of its elements.
+/// The MEMORY USAGE command, which reports the size of a key's records on one replica, without the backend's overhead.
+/// The size of a collection's pages is estimated from a sample of its elements.
 enum MemoryUsageCommand {
     static let all = [Command("memory", -2, keys: .range(first: 2, last: 2), usage)]
 
     private static let defaultSamples = 5
-    /// The bytes of a page's header and stamp, of the link in its parent, and of the page number in its key.
+    /// The overhead of each page: its header and random stamp, the link in its parent, and the page number in its key.
     private static let pageOverhead = 36
 
     private static func usage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -15,7 +15,7 @@ enum MemoryUsageCommand {
         let (key, keyspace, samples) = (arguments[2], context.keyspace, try samples(arguments[3...]))
         let name = try keyspace.storedKey(key, in: context.database)
         guard let head = try keyspace.records.get(name), let entry = try context.get(key) else { return .null }
-        // A corrupt head may hold counts whose products overflow an integer.
+        // Use floating point, because a corrupt record may hold counts whose products overflow an integer.
         var bytes = Double(name.bytes.count + head.bytes.count)
         if entry.pageCount > 0 {
             let collection = try TreeCollection(key, entry: entry, context)
@@ -38,7 +38,8 @@ enum MemoryUsageCommand {
         return samples
     }
 
-    /// Estimates the size of all items from the first `samples` items, without reading any long field.
+    /// Estimates the size of all items from the first `samples` items. It uses only their lengths, so it does not fetch
+    /// large keys or values that are stored in separate records.
     private static func itemBytes(of tree: Tree, samples: Int) throws -> Double {
         let sample = tree.ranks.prefix(samples)
         var (walk, bytes) = (TreeWalk(store: tree.store, reversed: false, prefetching: nil), 0.0)

@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// A stored record as the console and `kv` show it. Its strings may contain control characters.
+/// A human-readable description of a Redis database's stored record, for the web console and `kv`. Its strings may
+/// contain control characters.
 package struct RecordDescription: Hashable, Sendable {
     package static let maximumElements = 20
     private static let maximumTextBytes = 200
@@ -12,7 +13,8 @@ package struct RecordDescription: Hashable, Sendable {
     /// The type of the Redis value; `nil` for an internal record.
     package private(set) var type: ValueType?
     package private(set) var count: Int?
-    /// The first elements that the given pages contain, as rows of a `CollectionPreview`.
+    /// The collection's first elements, as far as the supplied pages contain them. Each is a row of a
+    /// `CollectionPreview`.
     package private(set) var elements: [[String]] = []
     /// The page to fetch next to get more elements.
     package private(set) var needs: Key?
@@ -49,7 +51,7 @@ package struct RecordDescription: Hashable, Sendable {
         for limit in 1..<Self.maximumElements where !read(limit, of: head, layout, pages) { break }
     }
 
-    /// Reads up to `limit` elements into `elements`. Returns whether the pages were sufficient.
+    /// Reads up to `limit` elements into `elements`. Returns whether `pages` had all the records that were needed.
     private mutating func read(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?]) -> Bool {
         var preview = CollectionPreview(key: [], head: head, layout: layout, limit: limit)
         for (key, value) in pages { preview.supply(value, for: key) }

@@ -59,7 +59,7 @@ enum SortCommands {
             return .count(values.count)
         }
 
-        /// Reads some of the elements, in the collection's own order.
+        /// Reads the elements at the ranks that `ranks` selects, in the order in which the collection stores them.
         private func elements(_ context: CommandContext, at ranks: (_ count: Int) -> Range<Int>) throws -> [Bytes] {
             guard let entry = try context.get(key) else { return [] }
             switch entry.type {
@@ -102,7 +102,7 @@ enum SortCommands {
 
         private static func number(_ weight: Bytes?) throws -> Double {
             guard let weight else { return 0 }
-            // Only an infinity that is spelled out is valid, not an overflow.
+            // Accept an explicit infinity such as "inf", but not a number that overflows to infinity.
             guard let number = weight.asLenientDouble, number.isFinite || weight.asDouble != nil else {
                 throw CommandError("One or more scores can't be converted into double")
             }

@@ -1,27 +1,32 @@
 import KVProtocols
 
-/// The references between stored records, for tools that copy or delete records without a listener.
+/// Decodes the links between a Redis database's stored records, for tools that copy or delete records directly instead
+/// of using Redis commands.
+///
+/// A collection's *head* is the record under its Redis key. A large collection keeps the rest of its B-tree in further
+/// records, the *pages*.
 package enum StoredLinks {
-    /// The tree ID of a collection that has pages; `nil` for any other value. A prefix of the value is enough, unless
-    /// the stored key was truncated.
+    /// Returns the tree ID of a collection that has pages, or `nil` for any other value. A prefix of the value is
+    /// enough, unless the stored key was truncated.
     package static func tree(ofHead value: Bytes) -> UInt64? {
         guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         return head.pageCount > 0 ? head.tree : nil
     }
 
-    /// The record to write in the transaction that deletes a head, so that the leader reclaims its pages.
+    /// Returns the record that makes the leader reclaim a deleted collection's pages. Write it in the transaction that
+    /// deletes the head.
     package static func reclaimTask(tree: UInt64, head: Key, in layout: KeyLayout) -> (key: Key, value: Bytes) {
         let task: ReclaimTask = ReclaimTask(.tree, id: tree, owner: head.bytes)
         return (task.key(in: layout), task.stored.bytes)
     }
 
-    /// The key prefixes of the numbered databases; `nil` if the root is invalid.
+    /// Returns the key prefixes of the numbered databases, or `nil` if the root record is invalid.
     package static func spaces(root: Bytes?, in layout: KeyLayout) -> [Bytes]? {
         (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
     }
 
-    /// Whether only executors of cluster level 9 can read the value: a root with a `WriteSetMarker`, or a stream with
-    /// extended metadata.
+    /// Whether reading the value requires cluster level 9. That is the case for a root record with a `WriteSetMarker`,
+    /// and for a stream with extended metadata.
     package static func needsLevel9(_ value: Bytes) -> Bool {
         guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
             return WriteSetMarker(stored: value) != nil
@@ -33,9 +38,9 @@ package enum StoredLinks {
         return metadata.count > 16
     }
 
-    /// A head's contribution to its tree's balance, which is a checksum over the links between pages. The contributions
-    /// of the head and all pages add up to 0 if every page matches the link in its parent. `nil` if the head is
-    /// invalid.
+    /// Returns a head's contribution to its tree's link checksum, or `nil` if the head is invalid. Each link adds a
+    /// hash, and the linked page subtracts it. The contributions of the head and all pages therefore add up to 0 if
+    /// every page matches the link in its parent.
     package static func balance(ofHead value: Bytes) -> UInt64? {
         guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
         var reader: ByteReader = ByteReader(head.payload)
@@ -45,7 +50,7 @@ package enum StoredLinks {
         return roots.reduce(0) { $0 &+ references(of: $1) }
     }
 
-    /// A page's contribution to its tree's balance; `nil` if the page is invalid.
+    /// Returns a page's contribution to its tree's link checksum, or `nil` if the page is invalid.
     package static func balance(ofPage number: Int, _ value: Bytes) -> UInt64? {
         guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed() else { return nil }
         let body: Int = value.count - reader.remaining

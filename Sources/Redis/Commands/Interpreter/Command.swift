@@ -1,7 +1,7 @@
 /// A row of the command table, which drives dispatch, routing, permissions, `COMMAND` and the documentation.
 package final class Command: Sendable {
-    /// Runs a command. It receives the arguments, including the name, whose number matches the arity. Throwing a
-    /// `CommandError` undoes the command's writes.
+    /// A command's implementation. `arguments` begins with the command's name, and its count has been checked against
+    /// the arity. Throwing a `CommandError` undoes the command's writes.
     package typealias Handler = @Sendable (_ arguments: [Bytes], _ context: CommandContext) throws -> Reply
 
     package struct Flags: OptionSet, Sendable {
@@ -22,14 +22,14 @@ package final class Command: Sendable {
         /// May call `CommandContext.continueLater`.
         package static let incremental = Flags(rawValue: 32)
         /// A write that removes data, or delivers a queue's element to a consumer. The few records that it stores are
-        /// accepted on a full disk.
+        /// accepted even on a full disk.
         package static let removal = Flags(rawValue: 64 | write.rawValue)
     }
 
     /// The positions of the keys among the arguments.
     package enum Keys: Hashable, Sendable {
         case none
-        /// A negative `last` counts from the end.
+        /// Every `step`-th argument from `first` through `last`. A negative `last` counts from the end.
         case range(first: Int, last: Int, step: Int = 1)
         /// The argument at this position is the number of keys that follow it. With `hasDestination`, argument 1 is a
         /// key too.
@@ -46,7 +46,7 @@ package final class Command: Sendable {
 
     /// The command's name in lower case.
     package let name: String
-    /// The number of arguments including the name. A negative arity is a minimum.
+    /// The number of arguments, including the name. An arity of -n means at least n.
     package let arity: Int
     package let flags: Flags
     package let keys: Keys

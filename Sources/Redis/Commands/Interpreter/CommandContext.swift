@@ -1,9 +1,9 @@
-/// The parts of the executor that outlive a group commit.
+/// The state that commands share across group commits. The executor, which runs the commands, provides it.
 package protocol CommandEnvironment: AnyObject {
     var cursors: CursorTable { get }
     var scripts: (any ScriptEngine)? { get }
-    /// The number of blocked clients that wait for the key and arrived before `ticket`.
-    /// - Parameter group: counts only the readers of this consumer group.
+    /// Returns the number of blocked clients that wait for the key and arrived before `ticket`.
+    /// - Parameter group: if set, only the readers of this consumer group are counted.
     func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
     /// The number of clients subscribed to each pattern.
     var patterns: [Bytes: Int] { get }
@@ -13,11 +13,11 @@ package protocol CommandEnvironment: AnyObject {
 
 /// The state in which one command, transaction or script runs.
 package final class CommandContext {
-    /// Describes the wait of a blocking command that found nothing.
+    /// What a blocking command waits for after it has found no data.
     package struct Wait: Hashable, Sendable {
         package var keys: [Bytes]
         package var type: ValueType
-        /// The consumer group that the command reads.
+        /// The consumer group that the command reads from, if any.
         package var group: Bytes?
         /// The timeout in milliseconds; 0 means forever.
         package var timeout: UInt64
@@ -27,8 +27,8 @@ package final class CommandContext {
 
     /// The approximate length of a RESP value's header and line ending.
     private static let framingBytes = 12
-    /// The argument count above which `call` prefetches a command's keys. A group commit loads the keys of shorter
-    /// commands before it starts.
+    /// The argument count above which `call` prefetches a command's keys. The keys of commands with fewer arguments are
+    /// loaded before their group commit starts.
     private static let prefetchThreshold: Int = 256
 
     package let keyspace: Keyspace
@@ -42,7 +42,7 @@ package final class CommandContext {
     package var isStandalone = true
     /// Whether replies go to a client, so that commands may return `Reply.encoded`.
     package var encodesReplies = false
-    /// The position in the wait queue of a blocking command that is being retried.
+    /// The client's position in the queue of blocked clients. It is set only while a blocking command is being retried.
     package var ticket: UInt64?
     /// The position that an incremental command passed to `continueLater`.
     package var resumePosition: Bytes?
@@ -54,8 +54,8 @@ package final class CommandContext {
     package private(set) var continuation: Bytes?
     private var publishedBytes = 0
     private var removalStoreCount = 0
-    /// The number of publications when the last command started. Like the savepoint of the records, this savepoint does
-    /// not nest.
+    /// The size of the outbox when the last command started. If that command fails, its messages and events are rolled
+    /// back to this savepoint. Like the savepoint for records, it does not nest.
     private var earlierPublications: Int = 0
 
     package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
@@ -71,7 +71,7 @@ package final class CommandContext {
     package var budget: RequestBudget { keyspace.records.budget }
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
-    /// Whether only commands with the flag `removal` have stored records.
+    /// Whether every record that the request has stored so far came from a command with the flag `removal`.
     package var onlyRemoves: Bool { removalStoreCount == keyspace.records.requestStoreCount }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
@@ -107,12 +107,12 @@ package final class CommandContext {
     /// Loads a command's keys in one batch. On the worker thread, reading them one at a time costs a round trip to the
     /// event loop per key.
     private func prefetchKeys(of command: Command, _ arguments: [Bytes]) throws {
-        // The stored name of a long key is a digest, which is too expensive to compute twice.
+        // Skip long keys. Their stored form contains a hash, which is too expensive to compute twice.
         let keys = command.keys(in: arguments).prefix(limits.readRecords).filter { $0.count <= 256 }
         try keyspace.records.prefetch(keys.map { try keyspace.storedKey($0, in: database) }, upTo: limits.readBytes / 8)
     }
 
-    /// The wire form of the last command's reply.
+    /// Encodes the last command's reply as RESP, and charges the budget for it.
     /// - Parameter earlierBytes: the length of the request's reply so far.
     package func encode(_ reply: Reply, after earlierBytes: Int = 0) throws -> Bytes {
         let size = reply.size
@@ -126,6 +126,7 @@ package final class CommandContext {
 
     package func get(_ key: Bytes) throws -> Entry? { try keyspace.get(key, in: database) }
 
+    /// Returns the key's entry, or `nil` if the key does not exist.
     /// - Throws: `CommandError.wrongType` if the key has another type.
     package func get(_ key: Bytes, as type: ValueType) throws -> Entry? {
         guard let entry = try get(key) else { return nil }
@@ -161,21 +162,24 @@ package final class CommandContext {
 
     // MARK: Blocking and incremental commands
 
-    /// Whether a blocking pop may take from the key now, which requires more elements than there are earlier waiting
-    /// clients.
-    /// - Throws: `CommandError.wrongType`, except on a retry, when the client keeps waiting as it does in Redis.
+    /// Whether a blocking pop may take an element from the key now. The key must have more elements than there are
+    /// clients that have waited longer.
+    /// - Throws: `CommandError.wrongType` if the key has another type. On a retry it returns `false` instead, so that
+    ///   the client keeps waiting as it does in Redis.
     package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
         guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
         return !isStandalone
             || entry.count > environment.waiters(for: key, in: database, type: type, group: nil, before: ticket)
     }
 
-    /// The number of blocked clients for which a read of a consumer group has to leave entries.
+    /// Returns the number of the group's blocked readers that arrived before this client. A read must leave entries for
+    /// them.
     func earlierReaders(of group: Bytes, at key: Bytes) -> Int {
         isStandalone ? environment.waiters(for: key, in: database, type: .stream, group: group, before: ticket) : 0
     }
 
-    /// Blocks the client until a key is ready, and then runs the command again. The handler must return the result.
+    /// Arranges for the client to block until a key is ready, and for the command to run again then. This method
+    /// returns immediately, and the command's handler must return its result.
     /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
     package func wait(
         for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retry: [Bytes]? = nil,

@@ -6,7 +6,8 @@ import KVProtocols
 /// A cursor is evicted only by cursors in the same pool. In particular, the many steps of a fast iteration cannot evict
 /// the current cursor of a slow iteration.
 package final class CursorTable {
-    /// Keeps at least the newest `capacity` bytes of positions, and at most twice that.
+    /// A bounded map from cursors to positions. It keeps at least the newest `capacity` bytes of positions, and at most
+    /// twice that.
     private struct Pool {
         let capacity: Int
         private var current: [UInt64: Bytes] = [:]
@@ -36,10 +37,11 @@ package final class CursorTable {
 
     /// Whether the running request comes from a token that may only read.
     package var servesReadOnlyToken = false
-    /// The cursors that no client has used yet. The four pools hold short and long positions, and then short and long
-    /// positions of read-only tokens.
+    /// The cursors that no client has used yet, in four pools: short positions, long positions, and the same two for
+    /// read-only tokens.
     private var open: [Pool]
-    /// The cursors that a client has used. They are needed only if the command runs again.
+    /// The cursors that a client has used, in two pools, of which the second is for read-only tokens. They are needed
+    /// only if the command runs again.
     private var used: [Pool]
     private var random: SplitMix64
 
@@ -49,7 +51,8 @@ package final class CursorTable {
         random = SplitMix64(seed: seed)
     }
 
-    /// The cursor for a position, or 0 for the end. It is below 2^46, so that Lua prints it exactly.
+    /// Stores a position and returns a new cursor for it. Returns 0 for `nil`, which means the end of the iteration.
+    /// Cursors are below 2^46, so that Lua prints them exactly.
     package func cursor(for position: Bytes?) -> UInt64 {
         guard let position else { return 0 }
         let cursor = random.next() >> 18 | 1
@@ -58,7 +61,7 @@ package final class CursorTable {
         return cursor
     }
 
-    /// The cursor's position; `nil` means the start of the iteration.
+    /// Returns the cursor's position, and marks the cursor as used. `nil` means the start of the iteration.
     package func position(of cursor: UInt64) -> Bytes? {
         for index in open.indices {
             guard let position = open[index].remove(cursor) else { continue }

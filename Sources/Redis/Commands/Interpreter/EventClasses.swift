@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// The value of `notify-keyspace-events`. The raw values are stored in the root.
+/// The classes of keyspace notifications that the setting `notify-keyspace-events` enables. The raw values are stored
+/// in the database's root record.
 package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConvertible {
     package static let settingName: String = "notify-keyspace-events"
 
@@ -15,7 +16,8 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
     static let expired: EventClasses = EventClasses(rawValue: 1 << 8)
     static let stream: EventClasses = EventClasses(rawValue: 1 << 10)
     static let new: EventClasses = EventClasses(rawValue: 1 << 12)
-    /// `evicted` and `module` have no events. They are accepted because `A` includes them.
+    /// No events of the classes `evicted` and `module` are ever emitted. They are accepted because the letter `A`
+    /// includes them.
     private static let evicted: EventClasses = EventClasses(rawValue: 1 << 9)
     private static let module: EventClasses = EventClasses(rawValue: 1 << 11)
     private static let all: EventClasses = [generic, string, list, set, hash, zset, expired, evicted, stream, module]
@@ -72,11 +74,12 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
         return text
     }
 
-    /// The kinds of channels that get events.
+    /// The enabled kinds of notification channels: `keyspace`, `keyevent`, both or neither.
     var channels: EventClasses { intersection([.keyspace, .keyevent]) }
 }
 
 extension ClusterLevel {
-    /// The first level at which every leader keeps the `EventClasses` in the root, and supports `SettingCommands`.
+    /// The first cluster level at which every leader preserves the `EventClasses` in the root record, and supports
+    /// `SettingCommands`.
     package static let keyspaceNotifications: Int = 9
 }

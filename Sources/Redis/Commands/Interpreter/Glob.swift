@@ -1,7 +1,7 @@
 /// A pattern of KEYS, SCAN or PSUBSCRIBE: `*`, `?`, `[a-z]`, `[^a]` and backslash escapes.
 package struct Glob: Hashable, Sendable {
-    /// The maximum number of runs of `*` before the end of a pattern. As in Redis, a pattern with more runs matches
-    /// nothing.
+    /// The maximum number of groups of consecutive `*` in a pattern, not counting a group at its end. As in Redis, a
+    /// pattern with more groups matches nothing.
     private static let maximumStars = 1_000
 
     private static let stepsPerCharge = 4_096
@@ -29,6 +29,7 @@ package struct Glob: Hashable, Sendable {
         return isMatch
     }
 
+    /// Matches `text`, and periodically passes the number of steps taken to `charge`.
     /// - Parameter steps: the number of steps that have not been passed to `charge` yet.
     private func matches(_ text: Bytes, steps: inout Int, charge: (Int) throws -> Void) rethrows -> Bool {
         var (position, index, stars) = (0, 0, 0)

@@ -1,16 +1,18 @@
-/// An open set: one tree whose keys are the members and whose values are empty. A missing key is an empty set.
+/// A Redis set that a command has opened. It is stored as one B-tree whose keys are the members and whose values are
+/// empty. A missing Redis key is treated as an empty set.
 final class MemberSet {
     private let collection: TreeCollection
     private let keyspace: Keyspace
     private var isChanged = false
 
+    /// Opens the set at `key`.
     /// - Throws: `CommandError.wrongType` if the key has another type.
     init(_ key: Bytes, _ context: CommandContext) throws {
         collection = try .openOrCreate(key, as: .set, context)
         keyspace = context.keyspace
     }
 
-    /// Replaces the key's value and expiry, whatever its type.
+    /// Stores `members` as the set at `key`, replacing the key's value and expiry, whatever its type.
     /// - Parameter members: distinct and in byte order.
     static func store(_ members: [Bytes], at key: Bytes, event: String, _ context: CommandContext) throws {
         let collection = TreeCollection(replacing: key, as: .set, context)
@@ -34,7 +36,7 @@ final class MemberSet {
 
     func reply(_ context: CommandContext) throws -> Reply { try tree.reply(.set, in: tree.ranks, .keys, context) }
 
-    /// See `Tree.randomItems`.
+    /// Returns random members. `Tree.randomItems` defines the meaning of `wanted`.
     func randomMembers(_ wanted: Int64) throws -> [Bytes] { try tree.randomItems(wanted).map(\.key) }
 
     func scan(_ options: ScanOptions) throws -> (members: [Bytes], next: Bytes?) {
@@ -42,7 +44,7 @@ final class MemberSet {
         return (items.map(\.key), next)
     }
 
-    /// Returns whether the member is new.
+    /// Adds the member, and returns whether it is new.
     @discardableResult
     func insert(_ member: Bytes) throws -> Bool {
         try keyspace.checkLength(member.count)
@@ -51,7 +53,7 @@ final class MemberSet {
         return true
     }
 
-    /// Returns whether the member existed.
+    /// Removes the member, and returns whether it existed.
     func remove(_ member: Bytes) throws -> Bool {
         guard try tree.remove(member) else { return false }
         isChanged = true

@@ -21,7 +21,7 @@ enum SetAlgebra {
         ]
     }
 
-    /// Opens each key once, so that repeating a key does not repeat the work.
+    /// Opens the set of each distinct key, so that repeating a key does not repeat the work.
     private static func open(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [MemberSet] {
         var seen: Set<Bytes> = []
         return try keys.filter { seen.insert($0).inserted }.map { try MemberSet($0, context) }
@@ -47,7 +47,7 @@ enum SetAlgebra {
         let sets = try open(keys, context)
         guard let first = sets.first, !keys.dropFirst().contains(keys[keys.startIndex]) else { return [] }
         let members = try first.members()
-        // Walking the smaller side of each pair keeps the work within the sum of the sizes.
+        // Iterate over the smaller of the two sets, so that the total work is bounded by the sum of all sizes.
         var isExcluded = [Bool](repeating: false, count: members.count)
         for set in sets.dropFirst() {
             if set.count <= members.count {

@@ -1,4 +1,4 @@
-/// The argument of BY or GET, which maps an element to a string key or a hash field.
+/// The argument of SORT's BY or GET option, which maps an element to a string key or a hash field.
 enum SortPattern {
     /// The pattern `#`, which maps an element to itself.
     case element
@@ -23,8 +23,8 @@ enum SortPattern {
     var readsKeys: Bool { if case .key = self { true } else { false } }
 }
 
-/// Resolves the patterns of one SORT. A list may repeat an element, so the limit on bytes read does not bound the
-/// lookups. This type therefore counts their bytes itself.
+/// Resolves the patterns of one SORT command, and limits the total bytes that it looks up. The general limit on bytes
+/// read does not bound these lookups, because a list may repeat an element.
 struct SortLookup {
     private let context: CommandContext
     private var bytes = 0

@@ -18,7 +18,7 @@ extension [ScoredMember] {
     func reply(withScores: Bool) -> Reply { withScores ? .pairs(flatMap(\.replies)) : .array(map { .bulk($0.member) }) }
 }
 
-/// The stored form of a score: eight bytes whose byte order is the numeric order. This format is permanent.
+/// Encodes a score as eight bytes whose lexicographic order is the numeric order. This stored format is permanent.
 enum ScoreCoding {
     static let length = 8
     private static let signBit: UInt64 = 1 << 63

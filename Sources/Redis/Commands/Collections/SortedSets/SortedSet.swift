@@ -1,7 +1,7 @@
-/// An open sorted set. A missing key is an empty set.
+/// A Redis sorted set that a command has opened. A missing key is treated as an empty set.
 ///
-/// Tree 0 maps each member to its score. The keys of tree 1 are the score followed by the member, and its values are
-/// empty. `ScoreCoding` defines the bytes of a score. This format is permanent.
+/// It is stored as two B-trees. Tree 0 maps each member to its score. The keys of tree 1 are the score followed by the
+/// member, and its values are empty. `ScoreCoding` defines the bytes of a score. This format is permanent.
 final class SortedSet {
     /// The sort order of one of the two trees. The raw value is the tree's index.
     enum Order: Int {
@@ -14,6 +14,7 @@ final class SortedSet {
     private let keyspace: Keyspace
     private var isChanged = false
 
+    /// Opens the sorted set at `key`.
     /// - Throws: `CommandError.wrongType` if the key has another type.
     convenience init(_ key: Bytes, _ context: CommandContext) throws {
         self.init(key, try .openOrCreate(key, as: .zset, context), context)
@@ -26,7 +27,7 @@ final class SortedSet {
         keyspace = context.keyspace
     }
 
-    /// Replaces the key's value and expiry, whatever its type.
+    /// Stores `elements` as the sorted set at `key`, replacing the key's value and expiry, whatever its type.
     /// - Parameter elements: with distinct members, in any order.
     static func store(_ elements: [ScoredMember], at key: Bytes, event: String, _ context: CommandContext) throws {
         let set = SortedSet(key, TreeCollection(replacing: key, as: .zset, context), context)
@@ -40,7 +41,7 @@ final class SortedSet {
 
     func score(of member: Bytes) throws -> Double? { try tree(.member).get(member).map(score(in:)) }
 
-    /// - Parameter element: must be in the set.
+    /// Returns the position of `element` in score order. The element must be in the set.
     func rank(of element: ScoredMember) throws -> Int {
         guard let rank = try tree(.score).rank(of: element.scoreKey) else { throw CommandError.corrupt(key) }
         return rank
@@ -78,7 +79,7 @@ final class SortedSet {
         }
     }
 
-    /// See `Tree.randomItems`.
+    /// Returns random elements. `Tree.randomItems` defines the meaning of `wanted`.
     func randomElements(_ wanted: Int64) throws -> [ScoredMember] {
         try tree(.member).randomItems(wanted).map { try element($0, of: .member) }
     }
@@ -91,7 +92,8 @@ final class SortedSet {
 
     // MARK: Writing
 
-    /// - Parameter old: the member's current score, or `nil` if it is new.
+    /// Adds the element, or updates its member's score.
+    /// - Parameter old: the member's current score, or `nil` if the member is new.
     func put(_ element: ScoredMember, replacing old: Double?) throws {
         try keyspace.checkLength(element.member.count)
         if let old { try removeExisting(ScoredMember(member: element.member, score: old), from: .score) }
@@ -100,7 +102,7 @@ final class SortedSet {
         isChanged = true
     }
 
-    /// Returns whether the member existed.
+    /// Removes the member, and returns whether it existed.
     func remove(_ member: Bytes) throws -> Bool {
         guard let score = try score(of: member) else { return false }
         try removeExisting(ScoredMember(member: member, score: score), from: .member)
@@ -109,7 +111,7 @@ final class SortedSet {
         return true
     }
 
-    /// - Parameter ranks: within `0..<count`.
+    /// Removes the elements at `ranks` in the given order. The ranks must be within `0..<count`.
     func remove(_ ranks: Range<Int>, by order: Order) throws {
         guard !ranks.isEmpty else { return }
         isChanged = true

@@ -1,4 +1,5 @@
-/// Unions, intersections and differences of sorted sets. A plain set is an input whose scores are 1.
+/// Unions, intersections and differences of sorted sets. An input may also be a plain set, whose members all have the
+/// score 1.
 enum SortedSetAlgebra {
     static let commands =
         Operation.allCases.flatMap(forms) + [Command("zintercard", -3, .long, keys: .counted(at: 1), intersectionCount)]
@@ -52,7 +53,8 @@ enum SortedSetAlgebra {
             }
         }
 
-        /// The weighted score. It is NaN for an infinity multiplied by zero.
+        /// Returns the member's score multiplied by `weight`, or `nil` if the member is absent. An infinity multiplied
+        /// by zero gives NaN.
         func score(of member: Bytes) throws -> Double? {
             switch source {
             case .set(let set): try set.contains(member) ? weight : nil
@@ -60,8 +62,8 @@ enum SortedSetAlgebra {
             }
         }
 
-        /// Visits the elements in member order, with weighted scores, until `body` returns false. An infinity
-        /// multiplied by zero is zero.
+        /// Visits the elements in member order, with weighted scores, until `body` returns false. Unlike in
+        /// `score(of:)`, an infinity multiplied by zero gives zero.
         func forEach(_ body: (ScoredMember) throws -> Bool) throws {
             switch source {
             case .set(let set): try set.forEach { try body(ScoredMember(member: $0, score: weight)) }
@@ -79,8 +81,8 @@ enum SortedSetAlgebra {
         /// The LIMIT of ZINTERCARD; 0 for no limit.
         private var limit = 0
         private(set) var withScores = false
-        /// The bytes of the members visited so far. A key may be repeated with different weights, so the limit on bytes
-        /// read does not bound the work.
+        /// The total size of the members visited so far. It is limited separately, because a key may be repeated with
+        /// different weights, so the limit on bytes read does not bound the work.
         private var visitedBytes = 0
         private let maximumBytes: Int
         private let budget: RequestBudget
@@ -118,7 +120,7 @@ enum SortedSetAlgebra {
                 default: throw CommandError.syntax
                 }
             }
-            // Redis adds the scores in this order, which affects rounding and sums of infinities.
+            // Sort by size, because Redis adds the scores in that order, which affects rounding and sums of infinities.
             if operation != .difference { inputs.sort { $0.count < $1.count } }
         }
 
@@ -175,7 +177,7 @@ enum SortedSetAlgebra {
                 return true
             }
             var excluded: Set<Bytes> = []
-            // Walking the smaller side of each pair keeps the work within the sum of the sizes.
+            // Iterate over the smaller of the two sets, so that the total work is bounded by the sum of all sizes.
             for input in inputs[1...] {
                 guard input.count <= elements.count else {
                     for element in elements {

@@ -24,7 +24,7 @@ enum SortedSetPops {
         let end: End
         let count: Int
 
-        /// - Parameter position: the index of `numkeys` in the arguments.
+        /// Parses the arguments, starting with `numkeys` at the index `position`.
         init(_ arguments: [Bytes], from position: Int) throws {
             let keyCount = try arguments[position].count(
                 atLeast: 1, or: CommandError("numkeys should be greater than 0"))

@@ -43,7 +43,7 @@ enum SortedSetRange {
         }
     }
 
-    /// Negative indices count from the end.
+    /// The inclusive first and last indices. Negative indices count from the end.
     case rank(Int64, Int64)
     case score(ScoreBound, ScoreBound)
     case lex(LexBound, LexBound)
@@ -56,7 +56,8 @@ enum SortedSetRange {
         }
     }
 
-    /// The order to which `ranks` refers. Redis defines lex ranges only for equal scores, where both orders agree.
+    /// The sort order to which the result of `ranks(in:)` refers. Redis defines lexicographic ranges only for sets
+    /// whose scores are all equal, where member order and score order agree.
     var order: SortedSet.Order { if case .lex = self { .member } else { .score } }
 
     /// The ranks of the elements in the range. Takes O(log n).

@@ -15,7 +15,8 @@ enum SortedSetRanges {
         Command("zrevrangebyscore", -4, keys: .one) { try read($0, $1, form: (.score, true)) },
     ]
 
-    /// The range kind and direction, which an older command implies by its name and ZRANGE takes as options.
+    /// The range's kind and direction. Older commands such as ZREVRANGEBYSCORE imply them by their name, whereas ZRANGE
+    /// takes them as options.
     private typealias Form = (kind: SortedSetRange.Kind, isReversed: Bool)
 
     private struct Query {

@@ -1,4 +1,5 @@
-/// A consumer group of an open stream. Changes go to the stream's `GroupTree`, and persist once the stream is saved.
+/// A consumer group of an open stream. Changes are made in the stream's `GroupTree`, and persist once the stream is
+/// saved.
 final class ConsumerGroup {
     /// A consumer of the group. Times are in milliseconds since 1970.
     struct Consumer {
@@ -9,10 +10,10 @@ final class ConsumerGroup {
         var activeAt: UInt64 = 0
     }
 
-    /// An entry that was delivered and is not acknowledged yet.
+    /// A stream entry that was delivered to a consumer and is not acknowledged yet.
     struct Pending {
         let id: StreamID
-        /// The consumer's number.
+        /// The number of the consumer that owns the entry.
         var owner: Int
         var deliveredAt: UInt64
         var deliveries: UInt64
@@ -20,8 +21,8 @@ final class ConsumerGroup {
         func idleTime(now: UInt64) -> Int64 { Int64(clamping: now - min(deliveredAt, now)) }
     }
 
-    /// The minimum interval, in milliseconds, between recorded attempts that find nothing, so that polling does not
-    /// cause constant durable writes.
+    /// The minimum time between updates of a consumer's `seenAt` by attempts that find no entries. It keeps polling
+    /// from causing constant durable writes.
     private static let seenInterval: UInt64 = 1_000
 
     let stream: EntryStream
@@ -78,8 +79,8 @@ final class ConsumerGroup {
         try put(GroupTree.groupPrefix + name, value)
     }
 
-    /// Removes the group in O(log n). Its other items are unreachable without its number, and are removed
-    /// incrementally.
+    /// Removes the group in O(log n). Its consumers and pending entries become unreachable, because their keys begin
+    /// with the group's number. They are removed incrementally.
     func destroy() throws {
         try tree.remove(GroupTree.groupPrefix + name)
         stream.discardItems(ofGroup: number)
@@ -123,7 +124,7 @@ final class ConsumerGroup {
     /// Records that the consumer has tried to read or claim.
     /// - Parameter isActive: whether an entry became pending for the consumer.
     func noteAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
-        // Skip the periodic update on a full disk, where this write alone would make the command fail.
+        // Skip the periodic update on a full disk, where it would fail a command that otherwise writes nothing.
         let isDue: Bool =
             now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.isFullDiskMode
         guard isActive || isDue || stream.isChanged else { return }
@@ -160,7 +161,8 @@ final class ConsumerGroup {
 
     // MARK: Pending entries
 
-    /// The positions of the pending entries of the group, or of one consumer. They are valid until the next change.
+    /// Returns the tree positions of the group's pending entries, or only those of `consumer`. The positions are valid
+    /// until the next change.
     func pendingRanks(of consumer: Consumer? = nil, from lower: StreamID = .min, through upper: StreamID = .max) throws
         -> Range<Int>
     {
@@ -169,11 +171,11 @@ final class ConsumerGroup {
     }
 
     /// Visits pending entries until `body` returns false. `body` must not change the stream.
-    /// - Parameter ranks: a part of `pendingRanks`.
+    /// - Parameter ranks: a subrange of a result of `pendingRanks`.
     func forEachPending(in ranks: Range<Int>, _ body: (Pending) throws -> Bool) throws {
         try tree.forEach(in: ranks) { item in
             let id: StreamID = try id(in: item.key)
-            // A consumer's items have no value, so look up the entry in the group's pending items.
+            // Items in the per-consumer index have no value, so look up the entry in the group's pending items.
             guard let entry = try item.value.isEmpty ? pending(id) : pending(id, stored: item.value) else {
                 throw tree.store.corrupt
             }
@@ -195,7 +197,8 @@ final class ConsumerGroup {
         try tree.get(prefix(.pending) + id.stored).map { try pending(id, stored: $0) }
     }
 
-    /// - Parameter old: the current state of the same entry, if it is pending.
+    /// Adds or updates a pending entry.
+    /// - Parameter old: the current state of the same entry, if it is already pending.
     func store(_ entry: Pending, replacing old: Pending?) throws {
         let id: Bytes = entry.id.stored
         if old?.owner != entry.owner {

@@ -1,12 +1,13 @@
 import KVProtocols
 
-/// An open stream. A missing key is an empty stream, but an empty stream may exist.
+/// A Redis stream that a command has opened. A missing key is treated as an empty stream. Unlike other collections, a
+/// stream can also exist while it is empty.
 ///
 /// Its first tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
-/// of them (sized). This format is permanent. See also `StreamMetadata` and `GroupTree`.
+/// of them with a length prefix. This format is permanent. See also `StreamMetadata` and `GroupTree`.
 final class EntryStream {
-    /// The number of written records at which a request stops sweeping destroyed groups, so that the sweep cannot make
-    /// the request fail.
+    /// Once a request has written this many records, `save` stops removing the leftover items of destroyed groups, so
+    /// that this cleanup cannot make the request fail.
     private static let sweepWriteLimit: Int = 100
 
     let key: Bytes
@@ -16,13 +17,15 @@ final class EntryStream {
     private let collection: TreeCollection
     private let keyspace: Keyspace
 
+    /// Opens the stream at `key`.
     /// - Throws: `CommandError.wrongType` if the key has another type.
     convenience init(_ key: Bytes, _ context: CommandContext) throws {
         let stored = try TreeCollection.open(key, as: .stream, context)
         try self.init(key, stored ?? TreeCollection(replacing: key, as: .stream, context), exists: stored != nil)
     }
 
-    /// Opens a stream for a command that needs the format of cluster level 9.
+    /// Opens a stream for a command that needs consumer groups or the extended metadata. Throws if the stream cannot
+    /// have them yet, because they require cluster level 9.
     convenience init(withGroups key: Bytes, _ context: CommandContext) throws {
         try self.init(key, context)
         guard !metadata.isExtended else { return }
@@ -112,7 +115,7 @@ final class EntryStream {
         (metadata.lastID, metadata.entriesAdded, isChanged) = (id, metadata.entriesAdded &+ 1, true)
     }
 
-    /// Returns whether the entry existed.
+    /// Removes the entry, and returns whether it existed.
     func remove(_ id: StreamID) throws -> Bool {
         guard try tree.remove(id.stored) else { return false }
         (metadata.maxDeletedID, isChanged) = (max(metadata.maxDeletedID, id), true)
@@ -122,7 +125,8 @@ final class EntryStream {
     func removeOldest(_ number: Int) throws {
         guard number > 0 else { return }
         isChanged = true
-        // `Tree` rebuilds only a collection that has no other tree.
+        // If a rebuild is cheaper than the removal, rebuild both trees here. `Tree` rebuilds automatically only if the
+        // collection has a single tree.
         guard collection.roots.count > 1, collection.prefersRebuild(removing: number), groupTree.tree.count < number
         else { return try tree.remove(ranks: 0..<number) }
         let entries: [TreeItem] = try tree.items(in: number..<max(number, count))

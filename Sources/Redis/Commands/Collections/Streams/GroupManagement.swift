@@ -1,4 +1,4 @@
-/// XGROUP.
+/// The XGROUP command, which creates, repositions and deletes consumer groups, and creates and deletes their consumers.
 enum GroupManagement {
     static let command: Command = Command("xgroup", -2, .write, keys: .range(first: 2, last: 2), run)
 

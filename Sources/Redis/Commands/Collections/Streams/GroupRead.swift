@@ -1,4 +1,4 @@
-/// XREADGROUP.
+/// The XREADGROUP command, which delivers new stream entries to a group's consumer, or redelivers its pending entries.
 struct GroupRead {
     static let command: Command = Command("xreadgroup", -7, [.removal, .blocking], keys: .streams) {
         arguments, context in
@@ -29,7 +29,7 @@ struct GroupRead {
             let consumer: ConsumerGroup.Consumer = try group.findOrCreateConsumer(names.consumer, context)
             let entries: [Reply] =
                 if let seen { try history(after: seen, group, consumer) } else { try deliver(group, to: consumer) }
-            // The retry of a blocked client counts as an attempt only if it gets entries.
+            // Only a blocked client's retry has a ticket. It counts as an attempt only if it gets entries.
             if context.ticket == nil || !entries.isEmpty {
                 let isActive: Bool = seen == nil && !entries.isEmpty && options.needsAcknowledgement
                 try group.noteAttempt(of: consumer, isActive: isActive, now: context.now)
@@ -88,7 +88,7 @@ struct GroupRead {
         for old in try group.pending(in: group.pendingRanks(of: consumer, from: first).prefix(limit)) {
             let entry: Reply? = try group.stream.entry(old.id)
             let reply: Reply = entry ?? .array([.bulk(old.id.text), .nullArray])
-            // An empty list would make the client conclude that it has no pending entries.
+            // Always return at least one entry, or the client would conclude that it has no pending entries.
             guard try allowance.admit(reply) || entries.isEmpty else { break }
             entries.append(reply)
             guard entry != nil else { continue }
@@ -101,8 +101,8 @@ struct GroupRead {
 }
 
 extension Keyspace {
-    /// Returns how many blocked readers of a group should retry: one for each undelivered entry, or all of them if they
-    /// would get an error. Also returns the key's expiry time, or 0.
+    /// Returns how many of a group's blocked readers should retry: one for each undelivered entry, or all of them
+    /// (`Int.max`) if they would get an error. Also returns the key's expiry time, or 0 for none.
     package func readiness(ofGroup name: Bytes, at key: Bytes, in database: Int) throws -> (
         count: Int, expiresAt: UInt64
     ) {

@@ -1,5 +1,5 @@
-/// The second tree of a stream, which holds all its consumer groups. Using one tree keeps the stream's head as small as
-/// a sorted set's head, however many groups there are. This format is permanent.
+/// The second B-tree of a stream, which holds all its consumer groups. Using one tree for all groups keeps the stream's
+/// main record (its head) as small as a sorted set's, however many groups there are. This format is permanent.
 ///
 /// A group's key is the byte 0 and the group's name. The keys of the group's other items start with its number (varint)
 /// and a `Kind`.
@@ -11,13 +11,14 @@ struct GroupTree {
         case name = 1
         /// Maps an entry's ID to its consumer's number, delivery time and delivery count.
         case pending = 2
-        /// The key is a consumer's number and the ID of a pending entry. There is no value.
+        /// The index of pending entries by consumer. The key is a consumer's number and an entry's ID. There is no
+        /// value.
         case owned = 3
     }
 
     static let groupPrefix: Bytes = [0]
-    /// The maximum number of items that one sweep removes. Each item may have its own record, and this many writes must
-    /// fit into any command.
+    /// The maximum number of items that one call of `sweep` removes. Each item may be stored in a separate record, and
+    /// any command must be able to afford this many extra writes.
     private static let itemsPerSweep: Int = 1_000
 
     let tree: Tree
@@ -30,7 +31,8 @@ struct GroupTree {
         return prefix
     }
 
-    /// - Parameter prefix: ends in a varint or a kind, so that its last byte is below 0x80.
+    /// Returns the ranks of the items whose keys begin with `prefix`.
+    /// - Parameter prefix: must end in a varint or a `Kind`, so that its last byte is below 0x80.
     func ranks(under prefix: Bytes) throws -> Range<Int> { try ranks(from: prefix, to: Self.end(of: prefix)) }
 
     /// The ranks of the items whose key is `prefix` followed by an ID within the bounds.
@@ -54,8 +56,8 @@ struct GroupTree {
 }
 
 extension TreeStore {
-    /// Parses all of the bytes after `offset`.
-    /// - Throws: `CommandError.corrupt`.
+    /// Parses the bytes after `offset` with `body`, which must consume all of them.
+    /// - Throws: `CommandError.corrupt` if `body` fails or leaves bytes unread.
     func decode<Value>(_ bytes: Bytes, after offset: Int = 0, _ body: (inout ByteReader) throws -> Value) throws
         -> Value
     {

@@ -1,4 +1,4 @@
-/// XACK and XPENDING.
+/// XACK and XPENDING, which acknowledge and list a consumer group's pending entries.
 enum PendingCommands {
     static let all: [Command] = [
         Command("xack", -4, .removal, keys: .one, acknowledge),

@@ -34,6 +34,7 @@ struct StreamID: Comparable {
 }
 
 extension StreamID {
+    /// Decodes the `stored` form.
     /// - Throws: `MalformedBytes`.
     init(stored: Bytes) throws {
         var reader = ByteReader(stored)

@@ -1,4 +1,4 @@
-/// XINFO.
+/// The XINFO command, which describes a stream, its consumer groups or a group's consumers.
 struct StreamInfo {
     static let command: Command = Command("xinfo", -2, keys: .range(first: 2, last: 2), run)
 
@@ -31,7 +31,8 @@ struct StreamInfo {
         }
     }
 
-    /// The stream's counters. The fields about Redis's radix tree report pages instead.
+    /// The fields that report the stream's counters. The `radix-tree-` fields report page counts, because streams are
+    /// B-trees here.
     private var counters: Fields {
         [
             ("length", .count(stream.count)), ("radix-tree-keys", .count(stream.pageCount)),
@@ -42,8 +43,8 @@ struct StreamInfo {
         ]
     }
 
-    /// The fields that describe a group's progress. Redis estimates the lag from counters, which become inaccurate when
-    /// entries are deleted. Here the tree gives the exact count.
+    /// Returns the fields that describe a group's progress. The lag is exact, because the tree counts the entries.
+    /// Redis only estimates it from counters, which become inaccurate when entries are deleted.
     private func position(of group: ConsumerGroup) throws -> Fields {
         [
             ("last-delivered-id", .bulk(group.lastID.text)),

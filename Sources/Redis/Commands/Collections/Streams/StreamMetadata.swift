@@ -1,11 +1,11 @@
 import KVProtocols
 
 extension ClusterLevel {
-    /// The first level at which a stream may have counters and consumer groups.
+    /// The first cluster level at which a stream may have counters and consumer groups.
     static let consumerGroups: Int = 9
 }
 
-/// The part of a stream's head that is not in its trees.
+/// A stream's last ID and counters. They are stored in the stream's main record (its head), outside its trees.
 ///
 /// At cluster level 8, the stored form is only the last ID. The extended form continues with the largest deleted ID,
 /// the number of added entries, `lastNumber`, and the list of destroyed groups (varints). Both formats are permanent.
@@ -35,6 +35,7 @@ struct StreamMetadata {
 }
 
 extension StreamMetadata {
+    /// Decodes either stored form.
     /// - Parameter count: the stream's length. The short form has no counters, so `entriesAdded` starts at this value.
     /// - Throws: `MalformedBytes`.
     init(_ reader: inout ByteReader, count: Int) throws {
@@ -48,6 +49,7 @@ extension StreamMetadata {
 }
 
 extension StreamID {
+    /// Reads an ID in its stored form.
     /// - Throws: `MalformedBytes`.
     init(_ reader: inout ByteReader) throws {
         self.init(milliseconds: try reader.fixed(), sequence: try reader.fixed())

@@ -1,5 +1,5 @@
-/// Derives a group's `entries-read` from the stream's counters. As in Redis, it is unknown (`nil`) while
-/// deleted entries make the counters ambiguous.
+/// Derives a consumer group's `entries-read` count from the stream's counters. As in Redis, the count is unknown
+/// (`nil`) while deleted entries make the counters ambiguous.
 struct StreamProgress {
     /// The ID of the first entry; 0-0 for an empty stream.
     let firstID: StreamID

@@ -1,4 +1,5 @@
-/// XREAD.
+/// The XREAD command, which reads the entries after a given ID from one or more streams, and can block until there are
+/// any.
 struct StreamRead {
     static let command = Command("xread", -4, [.blocking, .long], keys: .streams) { arguments, context in
         try StreamRead(options: StreamReadOptions(arguments, allowsGroup: false, now: context.now))
@@ -12,7 +13,7 @@ struct StreamRead {
         var (retry, found) = (arguments, [[Reply]]())
         for position in keys {
             let key = arguments[position]
-            // A blocked client keeps waiting if its key is replaced by another type.
+            // A blocked client, which has a ticket, keeps waiting if its key is replaced by another type.
             if context.ticket != nil, try context.get(key)?.type != .stream { continue }
             let stream = try EntryStream(key, context)
             let seen = try lastSeen(arguments[position + keys.count], in: stream)

@@ -3,7 +3,7 @@ struct StreamReadOptions {
     private(set) var limit: Int = .max
     /// The BLOCK timeout in milliseconds; `nil` without BLOCK.
     private(set) var timeout: UInt64?
-    /// The positions of the keys among the arguments. One ID per key follows.
+    /// The indices of the keys in the arguments. The keys are followed by one ID for each key.
     private(set) var keys: Range<Int> = 0..<0
     private(set) var names: (group: Bytes, consumer: Bytes)?
     private(set) var needsAcknowledgement: Bool = true
@@ -39,7 +39,8 @@ struct StreamReadOptions {
         }
     }
 
-    /// - Parameter found: a key and its entries for each stream.
+    /// Builds the command's reply.
+    /// - Parameter found: for each stream, its key and its entries.
     static func reply(_ found: [[Reply]], _ context: CommandContext) -> Reply {
         context.version == .resp3 ? .map(found.flatMap { $0 }) : .array(found.map(Reply.array))
     }

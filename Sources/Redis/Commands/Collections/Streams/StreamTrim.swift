@@ -8,7 +8,8 @@ struct StreamTrim {
     /// The size of the blocks that approximate trimming removes. It matches the size of Redis's nodes, so that trimming
     /// retains about as many entries as in Redis.
     private static let blockSize = (entries: 100, bytes: 4_096)
-    /// The limits of one approximate trim, which keep it within the command limits however large the backlog is.
+    /// The most that one approximate trim removes, so that it stays within the command limits however many entries are
+    /// in excess.
     private static let approximateLimit = (entries: 10_000, bytes: 2 << 20)
 
     private var threshold: Threshold?
@@ -37,7 +38,8 @@ struct StreamTrim {
         return true
     }
 
-    /// Checks the combination of the options.
+    /// Throws if the combination of options is invalid.
+    /// - Parameter isRequired: whether MAXLEN or MINID must be present.
     func validate(isRequired: Bool) throws {
         if threshold == nil, limit ?? 0 > 0 {
             throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
@@ -50,7 +52,7 @@ struct StreamTrim {
         }
     }
 
-    /// Returns the number of entries removed.
+    /// Trims the stream, and returns the number of entries removed.
     @discardableResult
     func apply(to stream: EntryStream) throws -> Int {
         let excess =
@@ -64,7 +66,8 @@ struct StreamTrim {
         return removed
     }
 
-    /// The number of entries in the complete blocks at the start of the stream.
+    /// Returns how many entries an approximate trim removes: as many complete blocks as fit in the first `excess`
+    /// entries and the limits.
     private func wholeBlocks(within excess: Int, of stream: EntryStream) throws -> Int {
         let limit = limit == 0 ? .max : limit ?? Self.approximateLimit.entries
         var (complete, seen) = ((entries: 0, bytes: 0), (entries: 0, bytes: 0))

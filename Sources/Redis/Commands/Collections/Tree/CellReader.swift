@@ -1,5 +1,5 @@
-/// Parses the cells of a `TreeNode`. Unlike `ByteReader` it neither throws nor retains, because it runs for every cell
-/// of every page read. After malformed input it returns zeros, and `isValid` is false.
+/// Parses the cells of a `TreeNode`. Unlike `ByteReader`, it neither throws nor does reference counting, because it
+/// runs for every cell of every page read. After malformed input it returns zeros, and `isValid` is false.
 struct CellReader {
     private let buffer: UnsafeBufferPointer<UInt8>
     private let end: Int

@@ -1,10 +1,10 @@
-/// Changes to leaves, and the splits and merges that follow. A long separator's record belongs to the separator's cell,
-/// and moves with the cell between levels.
+/// Changes to leaves, and the splits and merges that follow. A long separator key is stored in a separate record. That
+/// record belongs to the separator's cell, and moves with the cell between levels.
 extension Tree {
     private static let emptyField: Bytes = [0]
 
-    /// Where an overfull node is split. Splitting next to an item that was added at an end of the tree leaves the other
-    /// page full.
+    /// Where an overfull node is split. After an insertion at either end of the tree, the split is next to the new
+    /// item, so that the page with the old items stays full.
     private enum SplitPoint {
         case afterFirst
         case middle
@@ -59,8 +59,8 @@ extension Tree {
 
     // MARK: Splitting
 
-    /// Whether the node must be split. A branch keeps three children even if they exceed a tiny page, so that the
-    /// height stays logarithmic.
+    /// Whether the node must be split. A branch may have three children even if that exceeds a very small page size, so
+    /// that the tree's height stays logarithmic.
     private func isOverfull(_ node: TreeNode) -> Bool {
         node.size > store.capacity && node.cellCount > (node.isLeaf ? 1 : 3)
     }
@@ -98,7 +98,8 @@ extension Tree {
 
     // MARK: Removing and merging
 
-    /// - Parameter range: ranks within the node; not empty.
+    /// Removes items from the subtree of `node`.
+    /// - Parameter range: the items' ranks within the subtree; not empty.
     private func remove(_ range: Range<Int>, from node: TreeNode) throws {
         try store.budget.spend(Work.edit + (node.isLeaf ? range.count * Work.step : 0))
         guard !node.isLeaf else {
@@ -119,7 +120,7 @@ extension Tree {
             node.childChanged(at: index)
             if child.total == 0 { try drop(child, at: index, of: node) }
         }
-        // Only the children at the two ends of the range remain, and they are now adjacent.
+        // Of the children that the range touched, at most the first and the last remain, and they are now adjacent.
         if first.index != last.index { try mergeIfUnderfull(first.index + 1, of: node) }
         try mergeIfUnderfull(first.index, of: node)
     }
@@ -133,7 +134,7 @@ extension Tree {
         parent.exchangeKey(at: 0, for: Self.emptyField)
     }
 
-    /// Merges an underfull child with a neighbour. The child stays if both neighbours are nearly full, because the
+    /// Merges an underfull child with a neighbour. It does not merge if both neighbours are nearly full, because the
     /// average fill is then good enough. Children that are not loaded have not changed, and are skipped.
     private func mergeIfUnderfull(_ index: Int, of parent: TreeNode) throws {
         guard index < parent.cellCount, let node = parent.children[index].node,
@@ -161,7 +162,7 @@ extension Tree {
         parent.removeCells(index + 1..<index + 2)
         parent.childChanged(at: index)
         if !left.isLeaf {
-            // The children on either side of the seam could not merge while they had different parents.
+            // The two children that are now adjacent could not merge while they had different parents.
             try mergeIfUnderfull(seam, of: left)
             try mergeIfUnderfull(seam - 1, of: left)
         }

@@ -6,8 +6,9 @@ extension Tree {
     /// The number of examined bytes after which a scan call returns early.
     private static let scanBytes = 1 << 20
 
-    /// One call of HSCAN, SSCAN or ZSCAN over a keyed tree.
-    /// - Returns: the items whose keys match the pattern, and the position for `ScanOptions.reply`.
+    /// Runs one call of HSCAN, SSCAN or ZSCAN. The tree must have keys.
+    /// - Returns: the items whose keys match the pattern, and the key at which the next call resumes, for
+    ///   `ScanOptions.reply`.
     func scan(_ options: ScanOptions) throws -> (items: [TreeItem], next: Bytes?) {
         var rank = try options.position.map { try search($0).rank } ?? 0
         var (items, bytes) = ([TreeItem](), 0)
@@ -20,8 +21,8 @@ extension Tree {
         return (items, rank < count ? try item(at: rank, .keys).key : nil)
     }
 
-    /// The items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. A positive `wanted` returns at most that many distinct
-    /// items, and a negative `wanted` returns exactly that many, with repeats.
+    /// Returns random items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. If `wanted` is positive, it returns at most
+    /// that many distinct items. If it is negative, it returns exactly that many, and they may repeat.
     /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
     func randomItems(_ wanted: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
         guard count > 0 else { return [] }
@@ -45,7 +46,8 @@ extension Tree {
         }
     }
 
-    /// At most `number` distinct ranks in random order: a partial Fisher-Yates shuffle that stores only moved ranks.
+    /// Returns at most `number` distinct ranks in random order. It uses a partial Fisher-Yates shuffle that stores only
+    /// the ranks that it has swapped.
     func distinctRandomRanks(_ number: Int) throws -> [Int] {
         let number = min(max(number, 0), count)
         try store.budget.spend(number * Work.lookup)
@@ -63,7 +65,8 @@ extension Tree {
 
 /// Rejects a reply, before it is built, if repeating stored elements would make it exceed `CommandLimits.replyBytes`.
 struct ReplyBudget {
-    /// An element's framing, and a share of the memory that it occupies until the reply is encoded.
+    /// The bytes charged for each element: its framing, and a share of the memory that it occupies until the reply is
+    /// encoded.
     private static let elementBytes = 32
 
     private var remaining = CommandLimits.replyBytes

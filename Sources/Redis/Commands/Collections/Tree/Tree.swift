@@ -6,14 +6,17 @@ struct TreeItem: Hashable {
     var footprint: Int { Footprint.of(key) + Footprint.of(value) }
 }
 
-/// One counted B-tree of a `TreeCollection`. A keyed tree is ordered bytewise by unique keys. A list has empty keys and
-/// is used by rank only. Ranks start at 0, and ranges of ranks are clamped to the tree.
+/// One counted B-tree of a `TreeCollection`. Each branch stores the item counts of its subtrees, so an item can be
+/// found by its *rank*: its position, starting at 0. Ranges of ranks are clamped to the tree.
+///
+/// A keyed tree is ordered bytewise by unique keys. A list has empty keys and is accessed only by rank.
 ///
 /// An operation on one item reads O(log n) pages. Any operation throws `CommandError.corrupt` for a missing or invalid
-/// page. Callers check the length of new elements with `Keyspace.checkLength`; a key may add a few bytes, such as a
-/// score.
+/// page. Callers check the length of new elements with `Keyspace.checkLength`; a key may exceed that limit by a few
+/// bytes, such as a score.
 struct Tree {
-    /// The parts of items to read. An omitted part is returned empty, which avoids reading its long fields.
+    /// The parts of items to read. An omitted part is returned empty, which avoids reading the separate record of a
+    /// long key or value.
     enum Parts {
         case keys
         case values
@@ -45,7 +48,8 @@ struct Tree {
 
     func contains(_ key: Bytes) throws -> Bool { try path(to: key).isFound }
 
-    /// The lower bound: the number of keys that sort before `key`, and whether the item at that rank has the key.
+    /// Returns the number of keys that sort before `key` (the lower bound), and whether the item at that rank has the
+    /// key.
     func search(_ key: Bytes) throws -> (rank: Int, isFound: Bool) {
         let (path, isFound) = try path(to: key)
         return (path.rank, isFound)
@@ -73,7 +77,7 @@ struct Tree {
         return !isFound
     }
 
-    /// Returns whether the key existed.
+    /// Removes the key, and returns whether it existed.
     @discardableResult
     func remove(_ key: Bytes) throws -> Bool {
         guard let rank = try rank(of: key) else { return false }
@@ -83,6 +87,7 @@ struct Tree {
 
     // MARK: By rank
 
+    /// Returns the item at `rank`.
     /// - Throws: `CommandError.corrupt` unless the rank exists.
     func item(at rank: Int, _ parts: Parts = .both) throws -> TreeItem {
         guard ranks.contains(rank) else { throw store.corrupt }
@@ -104,6 +109,7 @@ struct Tree {
         for item in items { try append(item.key, item.value) }
     }
 
+    /// Replaces the value of the item at `rank`.
     /// - Throws: `CommandError.corrupt` unless the rank exists.
     func replaceValue(at rank: Int, with value: Bytes) throws {
         guard ranks.contains(rank) else { throw store.corrupt }
@@ -176,8 +182,8 @@ struct Tree {
         return reply.reply
     }
 
-    /// The ranks of the first `limit` items with this value. It copies nothing, and reads a long value only if
-    /// the length matches.
+    /// Returns the ranks of the first `limit` items with this value. It copies no values, and reads a long value only
+    /// if the length matches.
     func ranks(of value: Bytes, in range: Range<Int>, reversed: Bool, limit: Int) throws -> [Int] {
         var (walk, found) = (TreeWalk(store: store, reversed: reversed, prefetching: nil), [Int]())
         try walk.visit(root, range.clamped(to: ranks)) { [store] leaf, index, rank in

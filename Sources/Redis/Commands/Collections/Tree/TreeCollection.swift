@@ -1,19 +1,21 @@
-/// An open list, hash, set, sorted set or stream: the trees whose roots are in one key's entry.
+/// A list, hash, set, sorted set or stream that a command has opened. It consists of one or more B-trees. Their roots
+/// are in the `Entry` of the Redis key, which is called the *head*. All other nodes are separate records, called
+/// *pages*.
 ///
-/// Open it, use `tree()`, and call `save()` once after the last change. Pages are decoded once and encoded once,
-/// however many elements change. Within a command, open a key at most once if it is to be changed.
+/// Open the collection, use `tree()`, and call `save()` once after the last change. Pages are decoded once and encoded
+/// once, however many elements change. A command that changes a key must open it only once.
 ///
-/// The entry's payload is the last page number used (varint), the metadata (sized), the number of roots (varint) and
-/// each root node (sized).
+/// The entry's payload is the last page number used (varint), the metadata (length-prefixed), the number of roots
+/// (varint) and each root node (length-prefixed).
 final class TreeCollection {
-    /// A few bytes that the type keeps in the head, such as a stream's last ID.
+    /// A few bytes of type-specific data that are stored in the head, such as a stream's last ID.
     var metadata: Bytes = []
     private(set) var store: TreeStore
     private(set) var roots: [TreeNode] = []
     private var entry: Entry
     private let database: Int
-    /// The tree IDs that `removeAll` abandoned and the stored entry does not account for. `save` schedules their
-    /// reclaim tasks.
+    /// The IDs of trees that `removeAll` discarded, other than the tree of the stored entry. `save` schedules the tasks
+    /// that reclaim their pages.
     private var abandoned: [UInt64] = []
 
     /// Opens an existing collection. Returns `nil` if the key does not exist.
@@ -22,12 +24,12 @@ final class TreeCollection {
         try context.get(key, as: type).map { try TreeCollection(key, entry: $0, context) }
     }
 
-    /// The existing collection, or an empty one.
+    /// Opens the existing collection, or creates an empty collection if the key does not exist.
     static func openOrCreate(_ key: Bytes, as type: ValueType, _ context: CommandContext) throws -> TreeCollection {
         try open(key, as: type, context) ?? TreeCollection(replacing: key, as: type, context)
     }
 
-    /// An empty collection without an expiry. Saving it replaces the key's value, whatever its type.
+    /// Creates an empty collection without an expiry. Saving it replaces the key's value, whatever its type.
     init(replacing key: Bytes, as type: ValueType, _ context: CommandContext) {
         entry = Entry(type: type, payload: [])
         database = context.database
@@ -65,8 +67,9 @@ final class TreeCollection {
         return Tree(collection: self, index: index)
     }
 
-    /// Writes the changed pages and the head. An empty collection other than a stream deletes the key. The head is
-    /// always written, which aborts transactions that watch the key, so skip this call if nothing changed.
+    /// Writes the changed pages and the head. If the collection is empty and is not a stream, it deletes the key
+    /// instead. Skip this call if nothing changed, because it always writes the head, which aborts transactions that
+    /// watch the key.
     func save() throws {
         for root in roots { try store.flushChildren(of: root) }
         var payload = Bytes()
@@ -89,7 +92,8 @@ final class TreeCollection {
         notify(event)
     }
 
-    /// Saves a collection that replaces the key's value. If the collection is empty, the only event is `del`.
+    /// Saves the result of a command such as SUNIONSTORE, which replaces the key's value, and emits `event`. An empty
+    /// result instead deletes an existing key, and emits only `del`.
     func saveResult(event: String) throws {
         guard try count > 0 || store.keyspace.contains(store.redisKey, in: database) else { return }
         try save()
@@ -115,7 +119,7 @@ final class TreeCollection {
     /// records. `Tree.remove(ranks:)` rebuilds automatically in a collection with one tree.
     func prefersRebuild(removing removed: Int) -> Bool {
         guard removed < count else { return store.pageCount > 16 }
-        // An element has at most two records of its own and a share of the pages.
+        // Removing an element frees at most three records: its long key, its long value, and one page.
         let freed = min(store.pageCount, 3 * removed)
         let limit: Int = min(store.keyspace.records.limits.writtenRecords, CommandLimits.transactionRecords)
         return count - removed < removed && freed > limit * 3 / 4

@@ -1,23 +1,26 @@
-/// A key or value in a node. It is stored as a varint, `length << 1 | isLong`. A short field's bytes follow. A long
-/// field has a record of its own, and is followed by a prefix of its bytes (sized), the record's page number (varint)
-/// and the record's stamp.
+/// The location of a key or value in a node. A field is stored as a varint, `length << 1 | isLong`. A short field's
+/// bytes follow. A long field's bytes are in a separate record, so the varint is followed by a prefix of the bytes
+/// (with its length), the record's page number (varint) and the record's stamp.
+///
+/// A *stamp* is a random number that is stored both in a record and in the link to it, so that a stale record is
+/// detected.
 struct TreeField {
     var length: Int
-    /// The start and length of the bytes that are in the node: all of a short field, or the prefix of a long field.
+    /// The offset of the field's bytes in the node. For a long field, only a prefix is there.
     var inlineStart: Int
     var inlineCount: Int
     /// The page number of a long field's record; 0 for a short field.
     var page = 0
     var stamp: UInt64 = 0
-    /// The offset after the field.
+    /// The offset of the first byte after the field.
     var end: Int
 }
 
-/// A leaf or branch, kept in its stored form: the height (one byte, 0 for a leaf) and then the cells.
+/// A leaf or branch of a B-tree, kept in its stored form: the height (one byte, 0 for a leaf) and then the cells.
 ///
 /// A leaf's cell is a key field and a value field. A branch's cell is a key field, and the child's item count (varint),
-/// page number (varint) and stamp. The cell's key is greater than all keys of the previous child, and at most the
-/// smallest key of its own child. The first cell's key is empty.
+/// page number (varint) and stamp. A branch cell's key is greater than all keys of the previous child, and at most the
+/// smallest key of the cell's child. The first cell's key is empty.
 final class TreeNode {
     /// A height far above that of any real tree. It bounds the recursion over corrupt pages.
     private static let maximumHeight = 48
@@ -32,9 +35,9 @@ final class TreeNode {
     }
 
     private(set) var height: Int
-    /// The encoded cells. They may be preceded by the record's header, which avoids copying a page that is only read.
+    /// The encoded cells. The record's header may precede them, so that a page that is only read need not be copied.
     private(set) var bytes: Bytes = []
-    /// The start of each cell, and the end of the last.
+    /// The offset of each cell in `bytes`, followed by the end of the last cell.
     private(set) var offsets: [Int] = [0]
     /// One entry for each cell of a branch; empty in a leaf.
     private(set) var children: [Child] = []
@@ -47,7 +50,7 @@ final class TreeNode {
 
     init(height: Int) { self.height = height }
 
-    /// Validates every cell, so that the accessors cannot fail.
+    /// Decodes a node. It validates every cell, so that the accessors cannot fail.
     /// - Throws: `MalformedBytes`.
     init(decoding bytes: Bytes, from start: Int) throws {
         guard start < bytes.count, bytes[start] <= Self.maximumHeight else { throw MalformedBytes() }
@@ -67,8 +70,8 @@ final class TreeNode {
                     total += link.count
                 }
                 guard reader.isValid, total < Self.maximumCount else { throw MalformedBytes() }
-                // Estimate the capacity from the first cell, because cells tend to be alike and a long walk keeps the
-                // offsets of every page in memory.
+                // Reserve capacity based on the first cell's size, because cells tend to be alike. Unused capacity
+                // would add up, because a long iteration keeps the offsets of every page in memory.
                 if offsets.count == 1 {
                     offsets.reserveCapacity(min(buffer.count / (reader.offset - start - 1), 1_024) + 8)
                 }
@@ -112,7 +115,8 @@ final class TreeNode {
         }
     }
 
-    /// The child that holds a rank, and the rank within that child. `total` maps to the end of the last child.
+    /// Returns the index of the child that holds `rank`, and the rank within that child. A rank equal to `total` maps
+    /// to the end of the last child.
     func child(holding rank: Int) -> (index: Int, rank: Int) {
         var (index, start) = (0, 0)
         if rank < total / 2 {
@@ -133,6 +137,7 @@ final class TreeNode {
 
     // MARK: Changing
 
+    /// Inserts an encoded cell at `index`.
     /// - Parameter child: the node that the cell links to, if this node is a branch.
     func insert(_ cell: Bytes, at index: Int, child: TreeNode? = nil) {
         offsets.insert(offsets[index], at: index)

@@ -1,7 +1,7 @@
 /// Operations on all the records of a collection, whatever its type.
 enum TreePages {
     /// Copies a collection's pages under a new tree ID, and returns the entry to store for the copy.
-    /// - Parameter key: the source, for the error about a corrupt page.
+    /// - Parameter key: the source's Redis key, for the error message about a corrupt page.
     static func copy(_ entry: Entry, of key: Bytes, _ context: CommandContext) throws -> Entry {
         var copy = entry
         guard entry.pageCount > 0 else {
@@ -23,7 +23,8 @@ enum TreePages {
         return copy
     }
 
-    /// Visits the number and bytes of each record that an unchanged node refers to, directly or indirectly.
+    /// Visits the page number and bytes of each record that `node` refers to, directly or indirectly. The node must
+    /// have no unsaved changes.
     static func forEachRecord(below node: TreeNode, in store: TreeStore, _ body: (Int, Bytes) throws -> Void) throws {
         try store.budget.spend(node.cellCount * Work.value)
         try store.prefetchChildren(node.children.indices, of: node)

@@ -1,6 +1,6 @@
 /// The path from a root to a position in a leaf. It is valid until the tree changes.
 struct TreePath {
-    /// Each branch from the root down, with the index of the child taken.
+    /// The branches from the root down, each with the index of the next node among its children.
     var branches: [(node: TreeNode, index: Int)] = []
     var leaf: TreeNode
     var index = 0
@@ -28,7 +28,7 @@ extension Tree {
         }
     }
 
-    /// - Parameter rank: from 0 to `count`.
+    /// Returns the position of the item at `rank`, which may be from 0 through `count`.
     func path(toRank rank: Int) throws -> TreePath {
         var path = TreePath(leaf: root, index: rank)
         while !path.leaf.isLeaf {

@@ -1,20 +1,23 @@
 import KVProtocols
 
-/// Reads, writes and counts the records under one tree ID. Each is `Envelope.header(.page)`, a stamp, and then either
-/// a `TreeNode`, or the byte 0xFF and a long field's bytes. Page numbers start at 1, and freed ones are not reused.
+/// Reads, writes and counts one collection's pages: the records under its tree ID.
+///
+/// Each page is `Envelope.header(.page)`, a stamp, and then either a `TreeNode`, or the byte 0xFF and the bytes of a
+/// long key or value. The *stamp* is a random number that the link to the page repeats, so that a stale page is
+/// detected. Page numbers start at 1, and are not reused after a page is freed.
 final class TreeStore {
     private static let header = Envelope.header(.page)
-    /// The offset of a node's height.
+    /// The offset of a page's contents, after the header and the stamp.
     private static let bodyOffset = header.count + 8
     private static let longMarker: UInt8 = 0xFF
-    /// The number of bytes that a caller may add to an element of the maximum length, for example for a score.
+    /// The number of bytes by which a field may exceed the maximum element length, for example to include a score.
     private static let lengthAllowance = 64
 
-    /// The Redis key.
+    /// The Redis key of the collection.
     let redisKey: Bytes
     let keyspace: Keyspace
     let budget: RequestBudget
-    /// The size of a node's cells beyond which it is split.
+    /// The maximum total size of a node's cells. A larger node is split.
     let capacity: Int
     private(set) var id: UInt64
     private(set) var pageCount: Int
@@ -32,13 +35,15 @@ final class TreeStore {
         budget = keyspace.budget
         id = entry?.tree ?? 0
         pageCount = entry?.pageCount ?? 0
-        // A head holds up to two roots, and should not exceed the node's limit on values.
+        // A collection's main record holds up to two roots, and should not exceed the store's limit on the size of a
+        // value.
         capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
     }
 
     var corrupt: CommandError { .corrupt(redisKey) }
 
-    /// The page's key. The result equals `KeyLayout.page`, but the tree ID is not formatted again for every page.
+    /// Returns the key of the page's record. The result equals `KeyLayout.page`, but the tree ID is not formatted again
+    /// for every page.
     func key(of page: Int) -> Key {
         var name = Bytes()
         name.reserveCapacity(prefix.count + 16)
@@ -125,7 +130,8 @@ final class TreeStore {
         if node.isStored { try keyspace.records.put(key(of: node.page), nil) }
     }
 
-    /// The part of a branch's cell after the key, for a child that this group commit writes.
+    /// Encodes a link to `child`, which is the part of a branch's cell after the key. The link has the current stamp,
+    /// so the child must be written in the current group commit.
     func link(to child: TreeNode) -> Bytes {
         var link = Bytes()
         link.reserveCapacity(24)
@@ -148,7 +154,7 @@ final class TreeStore {
 
     // MARK: Fields
 
-    /// Encodes a field, and writes its record if the field is long.
+    /// Appends an encoded field to `cell`. If the field is long, this also writes its bytes to a separate record.
     /// - Parameter old: the field being replaced, whose record is overwritten or deleted.
     func append(_ bytes: Bytes, isKey: Bool, to cell: inout Bytes, replacing old: TreeField? = nil) throws {
         let inlineLimit = max(capacity / 4, 16)
@@ -165,7 +171,7 @@ final class TreeStore {
             record += bytes
         }
         cell.appendCount(bytes.count << 1 | 1)
-        // The prefix decides most comparisons without the record.
+        // Store a prefix of a key inline, so that most comparisons need not read the record.
         cell.appendSized(isKey ? Array(bytes.prefix(min(inlineLimit / 2, 32))) : [])
         cell.appendCount(page)
         cell.appendFixed(keyspace.stamp)
@@ -218,7 +224,8 @@ final class TreeStore {
         return node.bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
 
-    /// `memcmp`, which this module cannot import.
+    /// Compares the bytes like `memcmp`, which this module cannot import. If one buffer is a prefix of the other, the
+    /// shorter buffer sorts first.
     private static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         let common = min(left.count, right.count)
         var offset = 0

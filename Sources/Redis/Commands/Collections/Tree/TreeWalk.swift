@@ -1,12 +1,12 @@
-/// Visits a range of ranks in either direction. It prefetches about as much as it has already visited, so a long walk
-/// reads in large batches and a short one reads little more than it needs.
+/// Visits a range of a tree's items in either direction. It prefetches about as much as it has already visited, so a
+/// long walk reads in large batches and a short walk reads little more than it needs.
 struct TreeWalk {
     private static let maximumBatch = 128
     private static let maximumBatchBytes = 4 << 20
 
     private let store: TreeStore
     private let isReversed: Bool
-    /// The parts whose long fields the visitor reads.
+    /// Whether to prefetch the separate records of long keys, long values or both; `nil` for neither.
     private let parts: Tree.Parts?
     private var visitedLeaves = 0
     private var visitedItems = 0
