@@ -33,8 +33,8 @@ struct BackendReplacement {
     func prepare() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
         let old = try setup.storedBackendIfDifferent()?.name
-        // An earlier process may have moved only part of the data. Opening the directory would then move the rest,
-        // regardless of the configured type.
+        // An earlier process may have been interrupted while it moved the data aside. Opening the directory would then
+        // finish that move, regardless of the configured backend type.
         let isInterrupted = try DataDirectory.isBeingSetAside(path)
         guard isInterrupted || old != nil else { return }
         logger.notice(
@@ -73,9 +73,11 @@ struct BackendReplacement {
         }
     }
 
-    /// Waits until the controller has reported no obstacle for `confirmationPeriod`, by which time its earlier view of
-    /// the other nodes has expired. Otherwise nodes that are restarted together could each assume that the other nodes
-    /// are still up.
+    /// Waits until the other replicas no longer need this node's data.
+    ///
+    /// The controller must report no obstacle for a whole `confirmationPeriod`, so that what it knew about the other
+    /// nodes before the wait has expired. Otherwise nodes that are restarted together could each assume that the other
+    /// nodes are still up.
     private func awaitOtherReplicas() async throws {
         try await awaitOtherReplicas(reportObstacle: reportObstacle) {
             try await Task.sleep(for: BackendReplacement.interval)
@@ -99,13 +101,14 @@ struct BackendReplacement {
             sleepBetweenPolls: sleepBetweenPolls)
     }
 
-    /// How long the controller must continuously report no obstacle.
+    /// How long the controller must continuously report that this node may discard its data.
     private var confirmationPeriod: Duration { cluster.failAfter + cluster.heartbeat * 2 }
 
     private struct TimedOut: Error {}
 
-    /// Whether the other replicas no longer need this node's data, and that has been true for `confirmationPeriod`.
+    /// Waits until the other replicas have not needed this node's data for `confirmationPeriod`.
     /// - Parameter timeout: the maximum wait, in addition to `confirmationPeriod`.
+    /// - Returns: `false` if the wait timed out.
     func otherReplicasAreComplete(within timeout: Duration) async throws -> Bool {
         let deadline = ContinuousClock.now + confirmationPeriod + timeout
         do {
@@ -121,10 +124,10 @@ struct BackendReplacement {
         }
     }
 
-    /// Polls `obstacle` until it has returned `nil` for long enough.
+    /// Polls `obstacle` until it has continuously returned `nil` for `requiredDuration`.
     /// - Parameters:
-    ///   - requiredDuration: how long `obstacle` must continuously return `nil`.
-    ///   - reportObstacle: called with the obstacle whenever it changes.
+    ///   - obstacle: returns the reason why the node cannot discard its data yet, or `nil` if the node can.
+    ///   - reportObstacle: called with that reason whenever the reason changes.
     static func awaitOtherReplicas(
         clearFor requiredDuration: Duration, now: () -> ContinuousClock.Instant, obstacle: () async -> String?,
         reportObstacle: (String) -> Void, sleepBetweenPolls: () async throws -> Void
@@ -155,10 +158,12 @@ struct BackendReplacement {
             metadata: ["kv.node": "\(configuration.name)", "reason": "\(reason)"])
     }
 
-    /// The controller's reason why the node cannot discard its data yet, or `nil` if the node can.
+    /// Queries the controller, and returns the reason why the node cannot discard its data yet, or `nil` if the node
+    /// can.
     private func obstacle(_ transport: Transport, _ addresses: [ServerAddress], _ clusterID: UInt64?) async -> String? {
         let target = "/nodes/\(configuration.name.percentEncoded)/dispensable"
-        // An old address may now belong to another cluster that has a node of the same name.
+        // Send the cluster ID, because an old address may now belong to another cluster that has a node of the same
+        // name.
         let headers = Transport.headers(clusterID: clusterID.map { String($0) })
         var failure = ""
         var rejection: String?

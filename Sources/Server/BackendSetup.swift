@@ -118,7 +118,8 @@ struct BackendSetup: Sendable {
             log(change)
         }
         do {
-            // Remove the leftovers of a backend change first, because opening the backend may need their disk space.
+            // First remove the files that an earlier backend change left behind, because opening the backend may need
+            // their disk space.
             try directory.removeLeftovers(find: settings.findLeftover)
             if previous == nil { removeSavedOptions(except: configuredBackend) }
         } catch {
@@ -184,8 +185,8 @@ struct BackendSetup: Sendable {
                 }
             }
         } catch {
-            // These errors must not prevent a previously used directory from opening. Opening its data reveals how
-            // severe the fault is.
+            // A directory that was used before must open despite these errors. How severe the fault is becomes clear
+            // later, when its data is loaded.
             guard hasRunBefore, [.damaged, .full, .readOnly].contains(error.code) else { throw error }
             logger.warning("failed to check or record the owner of the store", metadata: ["error": "\(error)"])
         }

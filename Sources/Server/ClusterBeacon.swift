@@ -5,10 +5,12 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Sends copies of a node's heartbeats to the nodes that might otherwise not learn that the cluster exists.
+/// Forwards a node's heartbeats to the controller, and also sends copies of them to the nodes that might otherwise not
+/// learn that the cluster exists.
 ///
-/// An empty node that receives a copy does not create a second cluster. It also notifies the founder, which the cluster
-/// may be unable to reach. A dropped node that has kept its data stops serving when it receives a copy.
+/// A node without data that receives a copy does not create a second cluster. That node also notifies the founder (the
+/// node that would create a cluster), which the existing cluster may be unable to reach. A node that a recovery has
+/// dropped from the cluster, but that has kept its data, stops serving when it receives a copy.
 final class ClusterBeacon: ControllerLink {
     /// `interval`, `maximumReceivers` and the heartbeat timeout together limit the number of copies in flight.
     private static let interval = Duration.milliseconds(400)
@@ -56,8 +58,8 @@ final class ClusterBeacon: ControllerLink {
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
         // Every member contacts the dropped nodes, because a dropped node trusts only the members of its old map.
         let dropped: [NodeInfo] = map.dropped ?? []
-        // If the controller runs on a node that joined later, that node also contacts the nodes that are down, because
-        // their configuration files do not list it.
+        // If this node joined by invitation and now runs the controller, it also contacts the nodes that are down.
+        // Their configuration files do not list this node, so they could not find it.
         guard heartbeat.ticket != nil, status.term != nil else { return dropped }
         return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
     }

@@ -34,7 +34,8 @@ final class ControlPlane: Sendable {
         mayCreateCluster = cluster.isFounder(node)
         self.cluster = cluster
         self.node = node
-        // A StatefulSet restarts its pods from the last to the first. A host application may be deployed in any order.
+        // Determine which node a rolling restart stops after this one. A Kubernetes StatefulSet restarts its pods from
+        // the last to the first, whereas an application that embeds the node may be deployed in any order.
         let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rollout = RolloutGate(next: host == nil ? earlier.last?.name : Rollout.anyNode, heartbeat: cluster.heartbeat)
         directory = ControllerDirectory(

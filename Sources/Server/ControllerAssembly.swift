@@ -5,7 +5,7 @@ import KVHTTP
 import Logging
 import NIOCore
 
-// The separate and the embedded controller take the same values from the configuration.
+// These helpers configure both kinds of controller, separate and embedded, so that they use the same values.
 
 extension ControllerSettings {
     init(_ cluster: ClusterConfiguration) {

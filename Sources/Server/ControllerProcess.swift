@@ -9,7 +9,7 @@ import KVStorage
 import Logging
 import NIOCore
 
-/// Assembles the controller from its configuration.
+/// Runs a separate controller, which has its own process instead of being embedded in the nodes.
 package struct ControllerProcess {
     let cluster: ClusterConfiguration
     let configuration: ControllerConfiguration
@@ -36,8 +36,8 @@ package struct ControllerProcess {
         do {
             try await start(stopOnEndOfInput: stopOnEndOfInput)
         } catch let error as StorageError where error.code == .damaged {
-            // Replace the backend's advice, which is meant for nodes. The controller's state can be rebuilt from the
-            // nodes.
+            // Replace the advice in the backend's error message, which is meant for nodes. The controller's state can
+            // be rebuilt from the nodes.
             throw StorageError(
                 .damaged,
                 """
@@ -96,7 +96,8 @@ package struct ControllerProcess {
         logger.notice("controller stopped, state saved")
     }
 
-    /// Reports a full disk, token reload errors and host notes to the controller every second, until cancelled.
+    /// Reports a full disk, token reload errors and other problems of this machine to the controller every second,
+    /// until cancelled.
     private static func reportHostHealth(
         _ ballast: Ballast, _ access: AccessControl?, _ notes: HostNotes, for controller: Controller
     ) async {

@@ -6,8 +6,8 @@ import KVProtocols
 import KVSecurity
 import Logging
 
-/// Synchronizes the tokens of a separate controller's process with the active controller, even after the separate
-/// controller has retired.
+/// Synchronizes the tokens of a separate controller's process with the active controller. This continues after the
+/// separate controller has retired and an embedded controller has become the active one.
 struct ControllerTokens {
     let controller: Controller
     let security: ServerSecurity

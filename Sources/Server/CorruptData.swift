@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The data that a node starts with is corrupt: part of it was changed, truncated or lost.
+/// Thrown when a node finds at startup that its data is corrupt: part of the data was changed, truncated or lost.
 struct CorruptData: Error {
     let error: StorageError
 

@@ -47,7 +47,8 @@ struct CorruptionRecovery {
     }
 
     /// Resumes the recovery from corruption that an earlier process found. Call before opening the backend, because
-    /// opening may no longer work. Waits only briefly, because the peers may need this node.
+    /// opening may no longer work. Waits only briefly for the other replicas to be complete, because they may need this
+    /// node to start.
     /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
     func resume() async throws {
         guard let reason = try previouslyFoundCorruption() else { return }
@@ -93,11 +94,12 @@ struct CorruptionRecovery {
             running.cancel()
         }
         watching.cancel()
-        // Ignore the node's error before a rebuild. The final flush to a corrupt backend usually fails.
+        // If a rebuild follows, ignore the node's error, because the final flush to a corrupt backend usually fails.
         if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
         if canRebuild, let reason = backend.corruptionReason { quarantine.record(reason) }
         try outcome.get()
-        // A clean stop has flushed the whole journal, including the writes during which the process had crashed.
+        // A clean stop has flushed the whole journal to the backend, including any write that had crashed an earlier
+        // process. Those crashes therefore no longer indicate corruption.
         try marker.resetCrashes()
     }
 

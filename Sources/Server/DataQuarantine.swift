@@ -10,7 +10,7 @@ struct DataQuarantine {
 
     let path: String
     let logger: Logger
-    /// The directory entries that belong to the backend.
+    /// Returns the entries of the data directory that belong to the backend.
     var files: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
 
     /// Records the corruption on disk, so that it is known after a restart. A failure is only logged, because the

@@ -2,16 +2,18 @@ package import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A node's request to leave its cluster. Its heartbeats repeat the request while a caller waits for the outcome.
+/// A node's request to leave its cluster. The node's heartbeats repeat the request while a caller waits for the
+/// outcome.
 ///
-/// A heartbeat needs no admin token, and can act only for its own node.
+/// The request is sent in heartbeats because a heartbeat needs no admin token, and can act only for the node that sends
+/// it.
 package final class DepartureRequest: HeartbeatContributor {
     private struct State {
         var callers: Int = 0
         var progress = Departure(.draining, "no controller has responded")
 
-        /// Whether heartbeats carry the request. They stop after a rejection, because another heartbeat could start a
-        /// drain that the caller believes was rejected.
+        /// Whether heartbeats carry the request. They stop carrying it once the controller has rejected it, because
+        /// repeating it could start a drain that the caller believes was rejected.
         var isRequesting: Bool { callers > 0 && progress.state == .draining }
     }
 

@@ -21,7 +21,8 @@ package struct DirectoryReport {
         do {
             isNew = try DataDirectory.storedBackendType(of: path) == nil
         } catch {
-            // The directory is not empty. The process that opens it will report any problem.
+            // A directory whose backend type is unreadable is not empty. The process that opens it will report the
+            // problem.
             isNew = false
         }
     }

@@ -2,7 +2,8 @@ import FoundationEssentials
 import KVEssentials
 package import KVProtocols
 
-/// The record of `kv node --join` in a data directory. It stays in place when the node's data is moved aside.
+/// The record that `kv node --join` leaves in a node's data directory. It stays in place when the node's data is moved
+/// aside.
 package struct Enrollment: Hashable, Sendable, Codable {
     package static let fileName = "enrollment.json"
 

@@ -13,7 +13,7 @@ struct EnrollmentReport: HeartbeatContributor {
     private let peers: KnownPeers
     private let clusterID: SavedIdentifier<UInt64>
     private let nodeName: SavedIdentifier<String>
-    /// The node names and the controller's settings in the configuration.
+    /// The node names in the configuration, and its controller settings as text.
     private let configured: (nodes: Set<String>, settings: String)
     private let logger: Logger
 
@@ -41,8 +41,8 @@ struct EnrollmentReport: HeartbeatContributor {
             logger.warning("failed to save the cluster ID or the node's name", metadata: ["error": "\(error)"])
         }
         (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.report, audit.batch)
-        // A joined node copied its cluster settings instead of having them configured, so the controller should not
-        // compare them with its own.
+        // A joined node copied its cluster settings instead of having them configured. Omit them, so that the
+        // controller does not compare them with its own settings.
         if ticket != nil {
             (heartbeat.policy, heartbeat.clusterName, heartbeat.settingsChecksum) = (nil, nil, nil)
         } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {
@@ -56,7 +56,8 @@ struct EnrollmentReport: HeartbeatContributor {
             return
         }
         access?.receive(reply.tokens)
-        // During a recovery, the controller may not have the other nodes' revocations yet.
+        // End the token suspensions only when the active controller accepts the node outside a recovery. During a
+        // recovery, the controller may not have the other nodes' revocations yet.
         if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.confirm(batch) }
         do {

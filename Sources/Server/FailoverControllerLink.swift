@@ -5,8 +5,8 @@ import KVProtocols
 /// Sends each heartbeat to the presumed controller, and to the other candidates if the first attempt fails or is slow.
 struct FailoverControllerLink: ControllerLink {
     private static let tick = Duration.milliseconds(100)
-    /// While a candidate hangs, the other candidates are retried at this interval, because one of them may have taken
-    /// over.
+    /// The number of ticks between retries of the other candidates while one candidate hangs. Another candidate may
+    /// have become the active controller in that time.
     private static let ticksPerRetry = 5
     /// No attempt begins after this many ticks, so that the next heartbeat can carry fresh data.
     private static let lastTick = 20
@@ -52,7 +52,7 @@ struct FailoverControllerLink: ControllerLink {
 
     private func send(_ heartbeat: Heartbeat, to address: String) async -> Event {
         var heartbeat = heartbeat
-        // The time spent searching must not look like clock skew.
+        // Refresh the timestamp, so that the time spent searching does not look like clock skew.
         heartbeat.wallMilliseconds = WallClock.milliseconds()
         do {
             return .finished(address, .success(try await link(address).heartbeat(heartbeat)))
@@ -67,7 +67,8 @@ struct FailoverControllerLink: ControllerLink {
         directory.status.map.map { $0.cluster != reply.cluster } ?? false
     }
 
-    /// The attempts for one heartbeat. Each step returns the addresses to try now.
+    /// The state of the search for the active controller during one heartbeat. Each mutating method returns the
+    /// addresses to try now.
     private struct Search {
         private let directory: ControllerDirectory
         private lazy var alternatives = directory.alternatives()
@@ -117,7 +118,7 @@ struct FailoverControllerLink: ControllerLink {
     }
 }
 
-/// The receiver of a heartbeat is not the active controller.
+/// Thrown when the receiver of a heartbeat is not the active controller.
 struct ControllerRedirect: Error, CustomStringConvertible {
     /// The `host:port` that the receiver suggests instead.
     let address: String?

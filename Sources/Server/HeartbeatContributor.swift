@@ -4,9 +4,10 @@ import KVProtocols
 import KVSecurity
 import KVStorage
 
-/// A part of a node, outside its core, that reports to the controller. `NodeAssembly` lists them all.
+/// A component of a node, outside the replication core, that adds fields to the node's heartbeats to the controller.
+/// `NodeAssembly` lists all contributors.
 protocol HeartbeatContributor: Sendable {
-    /// Adds this part's fields.
+    /// Adds this contributor's fields to an outgoing heartbeat.
     func fill(_ heartbeat: inout Heartbeat)
     /// Called with the result of each heartbeat.
     /// - Parameter reply: `nil` if the heartbeat failed.
@@ -17,7 +18,8 @@ extension HeartbeatContributor {
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {}
 }
 
-/// Sends the core's heartbeats with the contributors' fields.
+/// Adds the contributors' fields to each of the replication core's heartbeats, sends it, and passes the reply to the
+/// contributors.
 struct ContributingLink: ControllerLink {
     let link: any ControllerLink
     let contributors: [any HeartbeatContributor]
@@ -46,7 +48,7 @@ extension MonitoredBackend: HeartbeatContributor {
     }
 }
 
-/// Reports conversions and compactions, and forwards the controller's compaction requests.
+/// Reports the backend's conversions and compactions, and forwards the controller's compaction requests to `changer`.
 struct BackendChangeReport: HeartbeatContributor {
     let changer: BackendChanger
 
@@ -60,7 +62,7 @@ struct BackendChangeReport: HeartbeatContributor {
     }
 }
 
-/// Reports when the certificates expire, and whether the tokens are outdated.
+/// Reports when the certificates expire, and any failure to reload the tokens.
 struct CredentialReport: HeartbeatContributor {
     let certificates: ClusterCertificates?
     let access: AccessControl?

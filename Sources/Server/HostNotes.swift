@@ -4,8 +4,8 @@ import KVSecurity
 import Logging
 import NIOCore
 
-/// Problems with a process's machine and files, which appear as notes in the status. They do not degrade a node,
-/// because it can still store and replicate data.
+/// Problems with a process's machine and files, which appear as notes in the cluster's status. They do not make a node
+/// count as degraded, because the node can still store and replicate data.
 struct HostNotes: HeartbeatContributor {
     /// How long the note about lost log lines remains after the latest loss.
     private static let lossLifetime = Duration.seconds(3_600)
@@ -16,7 +16,7 @@ struct HostNotes: HeartbeatContributor {
     private let advertisedHosts: [String]
     private let loopbackNote: String?
 
-    /// Blocks on name resolution, as opening the listeners does.
+    /// Collects and logs the notes that are known at startup. Blocks on name resolution, as opening the listeners does.
     init(
         listening: [NetworkAddress?], advertised: [NetworkAddress?], certificates: ClusterCertificates?, logger: Logger
     ) {

@@ -4,8 +4,8 @@ package import KVProtocols
 import KVSystem
 import Synchronization
 
-/// Stores the addresses of peers that a node's configuration file need not list. Unlike the cluster map, this is
-/// readable while the backend is corrupt or being replaced.
+/// Stores the control addresses of a node's peers in its data directory, because the node's configuration file may not
+/// list every peer. Unlike the cluster map, this file is readable while the backend is corrupt or being replaced.
 package final class KnownPeers: Sendable {
     private let directory: String
     /// The path of the file, which has one control address per line. The file exists once the cluster has had nodes
@@ -23,7 +23,8 @@ package final class KnownPeers: Sendable {
 
     var fileExists: Bool { saved.locked { $0 != nil } }
 
-    /// The control addresses from the latest map, or else from the time of joining.
+    /// The control addresses from the latest saved cluster map. If none were saved, the addresses that the node
+    /// received when it joined.
     func controlAddresses() throws(StorageError) -> [String] {
         let lines = saved.locked { $0 }?.split(separator: "\n") ?? []
         let addresses = lines.compactMap { NetworkAddress(String($0))?.description }
@@ -31,7 +32,8 @@ package final class KnownPeers: Sendable {
         return try Enrollment.read(in: directory)?.controllers ?? []
     }
 
-    /// Saves the map's control addresses if they have changed and the map has nodes that are not in `configured`.
+    /// Saves the map's control addresses if they have changed and the map has nodes whose names are not in
+    /// `configured`.
     func saveIfChanged(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
         try save(map.controllerAddresses)

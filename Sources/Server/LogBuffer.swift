@@ -15,7 +15,8 @@ struct LogBuffer {
 
     var isEmpty: Bool { ordinary.isEmpty && audit.isEmpty }
 
-    /// - Returns: the number of lines that were dropped, which may include this one.
+    /// Adds a line. If the buffer is full, an audit record evicts the newest ordinary lines.
+    /// - Returns: the number of lines that were dropped, which may include `line` itself.
     mutating func append(_ line: [UInt8], isAudit: Bool) -> Int {
         guard line.count + auditBytes + (isAudit ? 0 : ordinaryBytes) <= capacity else { return 1 }
         appended += 1

@@ -15,7 +15,8 @@ final class LogWriter: Sendable {
         let latest: ContinuousClock.Instant
     }
 
-    /// The buffer's capacity in bytes. The batch that the thread is writing can be as large again.
+    /// The buffer's capacity in bytes. The batch that the thread is writing can take the same amount of memory in
+    /// addition.
     private static let capacity = 4 << 20
     /// The total time that all callers may spend waiting in each `period`.
     private static let waitBudget = Duration.milliseconds(100)
@@ -26,10 +27,11 @@ final class LogWriter: Sendable {
         var buffer = LogBuffer(capacity: LogWriter.capacity)
         var format = LogConfiguration.Format.text
         var hasThread = false
-        /// `taken` counts the batches that the thread has removed from the buffer, and `finished` those it has written.
+        /// The number of batches that the thread has removed from the buffer.
         var taken = 0
         var finished = 0
-        /// Set when a wait times out, until the thread has caught up.
+        /// Whether a caller's wait has timed out and the thread has not caught up since. Callers do not wait while this
+        /// is set.
         var isBehind = false
         var waited = Duration.zero
         var periodEnd = ContinuousClock.now
@@ -52,6 +54,7 @@ final class LogWriter: Sendable {
     /// The lines that were dropped or could not be written since the process started.
     var loss: Loss? { state.look { $0.loss } }
 
+    /// Buffers a line, and waits briefly until it is written.
     /// - Parameter format: the line's format, which is also used for the line that reports a loss.
     func write(_ line: [UInt8], isAudit: Bool, format: LogConfiguration.Format) {
         let began = ContinuousClock.now
@@ -72,7 +75,8 @@ final class LogWriter: Sendable {
         }
     }
 
-    /// If the system cannot start a thread, the lines stay in the buffer, and the next write tries again.
+    /// Starts the writer thread, and returns whether that succeeded. After a failure, the lines stay in the buffer, and
+    /// the next write tries again.
     private func startThread() -> Bool {
         do { try WorkerThread.detach("kv-log") { [self] in run() } } catch { return false }
         atexit { LogWriter.standard.flush() }

@@ -4,8 +4,9 @@ import KVStorage
 import KVSystem
 import Synchronization
 
-/// Detects that a node's backend is corrupt as a whole. A single corrupt record does not count: it makes point reads
-/// fail and is repaired from another replica, but it never makes a scan, a batch or the statistics fail.
+/// Wraps a node's backend, and detects when the backend as a whole is corrupt. A single corrupt record is not enough:
+/// that record makes point reads fail and is repaired from another replica, but it never makes a scan, a batch or the
+/// statistics fail.
 final class MonitoredBackend: StorageBackend {
     /// After this many crashes during writes, the backend becomes read-only. Each restart replays the journal, so the
     /// same write would otherwise crash the node forever.
@@ -17,6 +18,7 @@ final class MonitoredBackend: StorageBackend {
     private let firstCorruptionReason: Mutex<String?>
     private let quarantines = Mutex(QuarantineHistory())
 
+    /// Wraps `backend`.
     /// - Parameter corruptionReason: the corruption that an earlier process found, if any.
     init(_ backend: any StorageBackend, marker: CorruptionMarker, corruptionReason: String?) throws(StorageError) {
         let crashes = try marker.crashes()

@@ -15,8 +15,8 @@ import NIOCore
 import NIOPosix
 import ServiceLifecycle
 
-/// Composes a node from its configuration: a backend, the replication core with its policy, the heartbeats and the
-/// listeners. `kv node`, `Server` and `StoreNode` all run this. Read it from top to bottom.
+/// Builds and runs a node from its configuration: a backend, the replication core with its policy, the heartbeats and
+/// the listeners. `kv node`, `Server` and `StoreNode` all run a node through this type.
 package struct NodeAssembly: Service {
     private struct OpenData {
         let directory: DataDirectory
@@ -59,8 +59,8 @@ package struct NodeAssembly: Service {
 
     // MARK: Lifecycle
 
-    /// Serves until the owner stops the node. The node moves its data aside and continues as a new member in two cases:
-    /// the controller has replaced it, or its data is corrupt and the other replicas are complete.
+    /// Serves until the `ServerOwner` stops the node. The node moves its data aside and continues as a new member in
+    /// two cases: the controller has replaced the node, or its data is corrupt and the other replicas are complete.
     /// - Throws: `StorageError`, `HTTPServerError` or `PeerNetworkError` if the node cannot start or continue.
     package func run() async throws {
         while true {
@@ -150,7 +150,8 @@ package struct NodeAssembly: Service {
     private func withLoops(_ body: (Loops) async throws -> Void) async throws {
         try await ServerProcess.withLoops(1) { core in
             try await ServerProcess.withLoops(httpThreads, or: core) { http in
-                // One Redis client can keep its listener busy for longer than heartbeats or other databases can wait.
+                // Each Redis listener gets its own event loop, because one Redis client can keep that loop busy for
+                // longer than heartbeats or other databases can wait.
                 try await ServerProcess.withLoops(configuration.redis.count, or: core) { redis in
                     try await body(Loops(core: core.next(), http: http, redis: redis))
                 }

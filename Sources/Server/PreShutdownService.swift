@@ -3,7 +3,8 @@ import Logging
 import ServiceLifecycle
 import UnixSignals
 
-/// Waits until graceful shutdown begins, and then does the work that needs all other services to be running.
+/// A service that waits until graceful shutdown begins, and then runs `work`. Use it for shutdown steps that need all
+/// other services to be still running.
 struct PreShutdownService: Service {
     let work: @Sendable () async -> Void
 
@@ -13,8 +14,8 @@ struct PreShutdownService: Service {
     }
 }
 
-/// A second signal makes the process exit without a clean shutdown. The next start recovers the acknowledged writes
-/// from the journal.
+/// Makes the process exit without a clean shutdown when it receives a second SIGTERM or SIGINT. The next start recovers
+/// the acknowledged writes from the journal.
 enum SecondSignal {
     /// Signals within this interval of the first one belong to the same stop request: a supervisor signals the whole
     /// process group, and `kv up` signals the process too.

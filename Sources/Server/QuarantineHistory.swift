@@ -8,12 +8,14 @@ struct QuarantineHistory {
     private var last = CorruptionReport()
     private var counts: [PartitionID: Int] = [:]
 
-    /// Call with each heartbeat's report. Returns a partition that has been quarantined `limit` times.
+    /// Counts the new quarantines in `report`, and returns a partition that has been quarantined `limit` times, if any.
+    /// Call with each heartbeat's report.
     mutating func recurring(in report: CorruptionReport) -> PartitionID? {
         defer { last = report }
         guard report.quarantines > last.quarantines else { return nil }
         let added = report.quarantined.subtracting(last.quarantined)
-        // A quarantine can end and begin again between two heartbeats.
+        // If no partition is new, a quarantine has ended and begun again between two heartbeats. Count it for every
+        // quarantined partition.
         for partition in added.isEmpty ? report.quarantined : added { counts[partition, default: 0] += 1 }
         return counts.filter { $0.value >= Self.limit }.keys.min()
     }

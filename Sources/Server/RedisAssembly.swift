@@ -30,7 +30,8 @@ struct RedisAssembly {
         var scripts: LuaEngine.Limits = LuaEngine.Limits()
         scripts.milliseconds = UInt64(limits.redisScriptTimeout.milliseconds)
         var settings = RedisApplication.Settings(makeEngine: { [scripts] in LuaEngine(limits: scripts) })
-        // Tiny pages make trees split and merge in short tests. The stored format does not depend on the size.
+        // Tests set tiny pages, so that the page trees of Redis values split and merge even in short runs. The stored
+        // format does not depend on the page size.
         if let bytes = ProcessInfo.processInfo.environment["TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
             settings.limits.pageBytes = min(max(bytes, 16), 8 << 10)
         }
@@ -46,7 +47,8 @@ struct RedisAssembly {
         guard !configuration.redis.isEmpty else { return }
         let shared = ListenerMetrics(maximumConnections: budget.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
-        // Until the upgrade is finished, a restore may reach nodes that accept only `max_value_bytes`.
+        // Until a rolling upgrade is finished, keep the lower limit, because a restore may reach nodes that accept only
+        // `max_value_bytes`.
         let legacyValueBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
         let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes }
         listeners = configuration.redis.map { redis in

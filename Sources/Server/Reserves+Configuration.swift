@@ -4,7 +4,8 @@ import KVReplication
 import KVStorage
 
 extension Reserves {
-    /// Uses the highest limits of all nodes, because a node may hold a replica of data that any other node accepts.
+    /// Derives the disk space that a node reserves for a full disk from the size limits in the configuration. Uses the
+    /// highest limits of all nodes, because a node may hold a replica of data that any other node accepts.
     init(_ nodes: [NodeConfiguration]) {
         let hasRedis = nodes.contains { !$0.redis.isEmpty }
         self.init(

@@ -6,14 +6,15 @@ import Logging
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
     /// The divisors that an embedded node applies to the machine's memory and open file limit, because its host
-    /// application and other nodes need the rest. With the usual limit of 1,024 files, a port still has more
+    /// application and other nodes need the rest. With the usual limit of 1,024 files, an HTTP port still allows more
     /// connections than `minimumStreams`.
     private static let sharedProcessDivisors = (memory: 4, files: 2)
     private static let preferredConnections = 4_096
     private static let preferredRedisConnections = 16_384
     /// The number of file descriptors reserved for the backend, the journal and the peer links.
     private static let internalFiles = 512
-    /// The lower bound of a stream limit that is reduced to fit the machine.
+    /// The lowest value to which `max_streams`, the limit on watches and other event streams, is reduced to fit the
+    /// machine.
     private static let minimumStreams: Int = 128
     /// The largest `max_streams` that is used as configured. Larger values are reduced to fit the machine.
     private static let maximumUnadjustedStreams: Int = 4_096
@@ -60,22 +61,25 @@ struct ResourceBudget: Sendable {
         min(Self.preferredRedisConnections, max(files / 4, files - Self.preferredConnections - Self.internalFiles))
     }
 
-    /// The file descriptors that no listener needs for its ordinary connections.
+    /// The number of file descriptors that are left after every listener has reached its connection limit, without
+    /// additional connections for watches.
     private var spareFiles: Int {
         let control: Int = (demand.httpPorts - 1) * (connections + connections / 2)
         return max(
             0, files - Self.internalFiles - connections - control - (demand.redisListeners > 0 ? redisConnections : 0))
     }
 
-    /// A node's watch limit. Watches get the spare file descriptors, and at most a quarter of the ordinary connections.
+    /// A node's limit on open watches. If `configured` exceeds `maximumUnadjustedStreams`, it is reduced to fit the
+    /// machine: watches may use the spare file descriptors, and at most a quarter of the port's ordinary connections.
     func watches(configured: Int) -> Int {
         guard configured > Self.maximumUnadjustedStreams else { return configured }
         let fitting: Int = min(spareFiles + connections / 4, (machineBytes ?? .max) / Self.machineBytesPerWatch)
         return min(configured, max(Self.minimumStreams, fitting))
     }
 
-    /// A controller's stream limit, derived from each node's `max_streams`. A forwarded watch uses two file
-    /// descriptors.
+    /// A controller's limit on event streams, such as the watches that it forwards to nodes. Each forwarded watch uses
+    /// two file descriptors.
+    /// - Parameter configured: each node's `max_streams`.
     func forwardedStreams(configured: [Int]) -> Int {
         let guaranteed: Int = configured.reduce(0) {
             $0 + ($1 > Self.maximumUnadjustedStreams ? Self.minimumStreams : $1)
@@ -83,11 +87,12 @@ struct ResourceBudget: Sendable {
         return max(guaranteed, min(configured.reduce(0, +), connections / 2, (files - connections) / 2))
     }
 
+    /// The limits of one HTTP port. Logs a message if the open file limit is low.
     /// - Parameter watches: the port gets this many additional connections, as far as file descriptors are available.
     func httpLimits(keepAlive: Duration, watches: Int = 0, logger: Logger) -> HTTPServerLimits {
         if connections < Self.preferredConnections {
-            // Most host applications keep the usual limit of 1,024 files, and their in-process calls need no
-            // connection.
+            // An embedded node does not warn, because most host applications keep the usual limit of 1,024 files, and
+            // their in-process calls need no connection.
             logger.log(
                 level: sharesProcess ? .info : .warning,
                 """

@@ -2,10 +2,11 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// The state behind `/readyz/rollout`, derived from the controller's replies to heartbeats.
+/// Decides whether a rolling restart may proceed to the next node, based on the controller's replies to heartbeats. The
+/// readiness probe `/readyz/rollout` succeeds once this gate is open.
 ///
-/// Once open, the gate stays open until the node loses its ID or is being removed. Otherwise stopping one pod would
-/// make all other pods unready, and take them out of their Service.
+/// Once open, the gate stays open until the node loses its ID or is being removed. Otherwise stopping one Kubernetes
+/// pod would make all other pods unready, and take them out of their Service.
 final class RolloutGate: HeartbeatContributor {
     private struct State {
         var obstacle: String = "no controller has responded yet"

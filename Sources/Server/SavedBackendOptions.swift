@@ -43,7 +43,8 @@ package struct SavedBackendOptions {
         if !all().isEmpty { try FileReplacement.write(Array("{}".utf8), to: path) }
     }
 
-    /// Plugins are keyed by their marker, because they all have the same type.
+    /// The key of a backend's options in the file: its type, or its `FolderMarker` identifier if it is a plugin,
+    /// because all plugins have the same type.
     private static func key(_ type: String, _ marker: String) -> String { type == "plugin" ? marker : type }
 
     private func all() -> [String: [String: Value]] {
@@ -51,7 +52,7 @@ package struct SavedBackendOptions {
         return (try? JSONDecoder().decode([String: [String: Value]].self, from: data)) ?? [:]
     }
 
-    /// Encodes the type explicitly, because JSON would turn the number 1.0 into an integer.
+    /// An `OptionValue` that encodes its type explicitly, because JSON would turn the number 1.0 into an integer.
     private enum Value: Codable {
         case string(String)
         case integer(Int64)

@@ -3,7 +3,8 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A copy of a part of the node's identity that is readable while the backend is closed, corrupt or being replaced.
+/// A file in the data directory that holds a copy of the cluster ID or of the node's name. The copy is readable while
+/// the backend is closed, corrupt or being replaced.
 package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
     private let path: String
     private let lastValue = Mutex<Value?>(nil)
@@ -26,7 +27,7 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
         if read() != value { try FileReplacement.write(Array(Self.text(value).utf8), to: path) }
     }
 
-    /// The file's content: the value and its checksum. Without the checksum, a corrupt digit would prevent the node's
-    /// rebuild.
+    /// The file's content: the value and its checksum. Without the checksum, a corrupt cluster ID would be read as
+    /// another cluster's ID, which would prevent the node's rebuild.
     private static func text(_ value: Value) -> String { "\(value) \(CRC32C.checksum(Array("\(value)".utf8)))\n" }
 }

@@ -36,8 +36,8 @@ public struct Server: Sendable {
 
     /// The built-in backends and the application's own.
     package static func backends(adding factories: [BackendFactory]) throws(Failure) -> [BackendFactory] {
-        // For compatibility with applications that registered their own `rocksdb` before this package had that type,
-        // theirs takes precedence.
+        // An application's own `rocksdb` backend takes precedence over the built-in one. This keeps applications
+        // working that registered that type before it was built in.
         let hasOwnRocksDB = factories.contains { $0.type == "rocksdb" }
         let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
         let all = standard + factories.map { FolderMarker.guarding($0) }

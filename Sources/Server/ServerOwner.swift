@@ -2,9 +2,9 @@ package import KVProtocols
 package import KVService
 package import ServiceLifecycle
 
-/// The owner of a server, which runs it and decides when it stops.
+/// What runs a server and decides when it stops: a dedicated process, or an application that embeds the server.
 package enum ServerOwner: Sendable {
-    /// The server owns the process, and stops on SIGTERM or SIGINT.
+    /// The server runs in a dedicated process, and stops on SIGTERM or SIGINT.
     case process(stopsOnEndOfInput: Bool)
     /// The server is embedded in an application, and stops with the graceful shutdown of its enclosing `ServiceGroup`.
     case host(any NodeHost)
@@ -14,7 +14,8 @@ package enum ServerOwner: Sendable {
     }
 }
 
-/// Health checks that the node's core cannot perform. Each returns `nil` if there is no problem.
+/// Health checks for an application that embeds a node. They cover problems that the node's replication core cannot
+/// detect. Each returns `nil` if there is no problem.
 package struct HostChecks: Sendable {
     /// Why the whole backend is considered corrupt.
     package let corruption: @Sendable () -> String?
@@ -24,14 +25,15 @@ package struct HostChecks: Sendable {
 
 /// An application that embeds a node.
 package protocol NodeHost: Sendable {
-    /// See `ControllerSettings.hasNoPredecessor`.
+    /// Whether it is certain that the nodes never belonged to an earlier cluster. See
+    /// `ControllerSettings.hasNoPredecessor`.
     var hasNoPredecessor: Bool { get }
 
     /// The node's request to leave the cluster. It outlives the node's restarts.
     var departure: DepartureRequest { get }
 
-    /// Creates the front end for the application's own calls. The node runs it like its other listeners, and calls this
-    /// again when it restarts after a repair.
+    /// Creates the service that handles the application's in-process calls. The node runs that service like its network
+    /// listeners, and calls this method again when it restarts after a repair.
     func listener(for service: KeyService, checks: HostChecks) -> any Service
 
     /// Reports why the node is not serving yet. The node keeps retrying.

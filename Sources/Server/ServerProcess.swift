@@ -16,9 +16,10 @@ enum ServerProcess {
     /// The number of event loops for HTTP. More loops do not help, because most of the work happens elsewhere.
     static let httpThreads = 2
 
-    /// Runs `core` and `listeners` until the owner stops them. Shutdown first waits for `leave` while everything keeps
-    /// running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`. If the
-    /// server owns its process, a second signal makes the process exit.
+    /// Runs `core` and `listeners` until `owner` stops them. Shutdown has three steps: it runs `leave` while everything
+    /// keeps running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`.
+    /// If the server runs in a dedicated process, a second signal makes the process exit.
+    /// - Parameter core: runs the node's replication core, or the controller.
     static func run(
         core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,
         logger: Logger, owner: ServerOwner, leave: @escaping @Sendable () async -> Void = {}
@@ -95,7 +96,8 @@ enum ServerProcess {
         }
     }
 
-    /// - Throws: `.unsupported` when the backend is not durable and the configuration doesn't allow that.
+    /// Checks that the backend is durable.
+    /// - Throws: `.unsupported` if it is not, unless the configuration allows volatile storage.
     static func requireDurable(
         _ backend: any StorageBackend, type: String, in configuration: ClusterConfiguration
     ) throws(StorageError) {

@@ -1,8 +1,8 @@
 import KVProtocols
 import Logging
 
-/// Makes startup wait for free space if the disk is full and the data directory's reserve is used up as well, because a
-/// restart would not help.
+/// Makes startup wait for free space if the disk is full and the data directory's reserved space is used up as well.
+/// Waiting is better than exiting, because a restart would not help.
 enum StartRetry {
     /// Retries `step` every second while it fails because the disk is full.
     /// - Throws: any other error from `step`; `CancellationError`.

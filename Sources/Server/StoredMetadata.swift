@@ -2,7 +2,8 @@ import KVController
 import KVNode
 package import KVProtocols
 
-/// The metadata names that a data directory can hold. Backends have no way to list their metadata.
+/// Lists the names of all metadata entries that a data directory can hold, because backends have no way to list their
+/// metadata.
 package enum StoredMetadata {
     /// Returns both a node's and a controller's metadata names, because a directory does not record which kind of
     /// process has used it.

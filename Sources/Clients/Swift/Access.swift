@@ -9,9 +9,10 @@ public struct Access: Sendable {
     /// The CA file from which `tlsSettings` was loaded, if any.
     private(set) var authority: AuthorityFile?
 
-    /// For a cluster without TLS, or one whose certificate the system trusts.
+    /// Creates settings without a token, for a cluster that has no TLS or whose certificate the system trusts.
     public init() { self.init(tlsSettings: nil, token: nil) }
 
+    /// Creates settings with a bearer token and, optionally, the cluster's CA.
     /// - Parameters:
     ///   - token: as printed by `kv security`; `nil` for a cluster that requires none.
     ///   - authority: the path of the cluster's `ca.crt`; `nil` uses the system's trusted CAs. Clients reload the file

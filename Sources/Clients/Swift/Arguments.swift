@@ -30,7 +30,7 @@ package enum Arguments {
         return seconds
     }
 
-    /// A watch's heartbeat interval in seconds.
+    /// Validates a watch's heartbeat interval, and returns it in seconds.
     package static func heartbeat(_ interval: Duration) throws(StoreError) -> Int {
         guard interval >= .seconds(1), interval <= .seconds(60), interval.components.attoseconds == 0 else {
             throw StoreError(.invalid, "the heartbeat must be a whole number of seconds from 1 to 60")

@@ -19,11 +19,12 @@ package struct Attempts: Sendable {
     /// Whether the call has enough time to wait for other calls and share a request with them.
     var mayShareRequest: Bool { limit >= .milliseconds(500) && remaining >= .milliseconds(250) }
 
-    /// How long the preferred server may take to respond to a probe before another is used.
+    /// How long the client waits for the preferred server to respond to a probe before it uses another server.
     var headStart: Duration { min(.milliseconds(100), limit / 8) }
 
-    /// The time allowed for one attempt on one server. It is limited because a node without a quorum holds a request
-    /// until the request's timeout.
+    /// The timeout of one attempt on one server. It can be shorter than the remaining time, because a node without a
+    /// quorum holds a request until the request's timeout.
+    /// - Parameter reservesFailoverTime: whether the attempt must leave time for trying another server.
     package func attemptTimeout(isWrite: Bool, reservesFailoverTime: Bool) -> Duration {
         if reservesFailoverTime { return min(remaining, limit / (isWrite ? 2 : 3)) }
         return isWrite ? remaining : min(remaining, max(.seconds(1), limit / 3))
@@ -52,8 +53,8 @@ package struct Attempts: Sendable {
         }
     }
 
-    /// Whether enough time remains for another attempt after the delay. With too little time, the response to a write
-    /// could arrive too late to show that the write was not applied.
+    /// Whether enough time remains for another attempt after waiting for `backoff`. With too little time, the response
+    /// to a write could arrive too late to show that the write was not applied.
     func hasTime(after backoff: Duration) -> Bool {
         ContinuousClock.now + backoff + min(.milliseconds(500), limit / 4) < deadline
     }

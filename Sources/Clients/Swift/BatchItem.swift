@@ -39,7 +39,8 @@ struct BatchItem: BatchPart {
         return body + Array("]}".utf8)
     }
 
-    /// Converts the server's result; `nil` if it is not a valid result for this operation.
+    /// Converts the server's result for this operation. Returns `nil` if that result is invalid or belongs to another
+    /// operation.
     func result(_ result: BatchResultsDocument.Result) -> BatchResult? {
         guard result.op == document.op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
         let version = result.version.flatMap { Version($0) }

@@ -2,7 +2,7 @@
 package protocol BatchPart: Sendable {
     var key: String { get }
     var isWrite: Bool { get }
-    /// The size in a request, in bytes.
+    /// The operation's size in a request, in bytes.
     var length: Int { get }
 }
 
@@ -11,12 +11,13 @@ package struct BatchRunner<Item: BatchPart> {
     /// Sends one request, and returns a result for each item.
     package typealias Sender = ([Item], inout Attempts) async throws(StoreError) -> [BatchResult]
 
-    /// The limits of one request. Nodes accept at least 3 MiB by default.
+    /// The size limits of one request. Nodes accept requests of at least 3 MiB by default.
     private let limits = (operations: 1_000, bytes: 2 << 20)
     private let timeout: Duration
     private let send: Sender
 
-    /// - Parameter timeout: for each request and its retries.
+    /// Creates a runner that sends its requests with `send`.
+    /// - Parameter timeout: the time allowed for each request together with its retries.
     package init(timeout: Duration, send: @escaping Sender) {
         self.timeout = timeout
         self.send = send
@@ -52,7 +53,8 @@ package struct BatchRunner<Item: BatchPart> {
             for (index, result) in zip(pending, found) { results[index] = result }
             pending = Self.retryableIndices(pending, items, results)
             if found.contains(where: { $0.error?.code == Reply.batchFullCode }) {
-                // The response reached its size limit, so the next request fetches the rest.
+                // The response reached its size limit, which counts as progress. The next request sends the remaining
+                // operations.
                 attempts.restartTimeout()
             } else if !pending.isEmpty, !(await attempts.backoff()) {
                 break

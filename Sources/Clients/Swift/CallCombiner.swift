@@ -3,7 +3,8 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Combines a client's concurrent calls to one server into streamed batches.
+/// Combines a client's concurrent calls to one server into streamed batches: requests that carry several operations,
+/// and whose responses deliver the results one by one.
 final class CallCombiner: Sendable {
     /// A server and a kind of call. Reads do not share requests with writes, because writes wait for the disk.
     struct Destination: Hashable, Sendable {
@@ -11,7 +12,8 @@ final class CallCombiner: Sendable {
         let isWrite: Bool
     }
 
-    /// A request in flight.
+    /// Identifies a request in flight, which can make later calls queue. Pass it to `release` when the request
+    /// completes.
     struct Slot: Sendable {
         fileprivate let destination: Destination
         fileprivate let id: UInt64
@@ -20,7 +22,7 @@ final class CallCombiner: Sendable {
     private enum Admission {
         case alone(Slot?)
         case queued
-        /// It is not known yet whether the server supports streamed batches.
+        /// The check of whether the server supports streamed batches has not finished.
         case undecided
     }
 
@@ -29,7 +31,7 @@ final class CallCombiner: Sendable {
         var headers: [(String, String)] = []
         /// Whether an empty batch has shown that the server, and any proxy in front of it, supports streamed batches.
         var isSupported: Bool = false
-        /// Whether that empty batch is in flight.
+        /// Whether the empty batch that checks for support is in flight.
         var isChecking: Bool = false
         /// Until this time, calls are sent individually.
         var pausedUntil: ContinuousClock.Instant?
@@ -38,7 +40,8 @@ final class CallCombiner: Sendable {
 
     /// How long calls are sent individually after a server has shown that it does not support streamed batches.
     private static let unsupportedBackoff: Duration = .seconds(60)
-    /// How long calls are sent individually after a batch with the verdict `.notWorthwhile`.
+    /// How long calls are sent individually after a batch has failed, or had values so large that separate requests are
+    /// cheaper.
     private static let failureBackoff: Duration = .seconds(1)
 
     private let transport: Transport
@@ -47,10 +50,11 @@ final class CallCombiner: Sendable {
 
     init(_ transport: Transport) { self.transport = transport }
 
-    /// Sends the call in a batch and returns its outcome, or returns `.alone` if the caller must send its own request.
+    /// Sends the call in a batch and returns its outcome, or returns `.alone` if the caller must send a separate
+    /// request.
     /// - Parameters:
     ///   - supportCheckTimeout: how long the call may wait to learn whether the server supports streamed batches.
-    ///   - makeCall: returns `nil` if the call cannot be combined.
+    ///   - makeCall: creates the call, or returns `nil` if the call cannot be combined.
     func submit(
         to destination: Destination, headers: [(String, String)], supportCheckTimeout: Duration,
         _ makeCall: () throws(StoreError) -> CombinedCall?
@@ -108,7 +112,7 @@ final class CallCombiner: Sendable {
         }
     }
 
-    /// Changes a lane, and sends the calls that are now due.
+    /// Applies `change` to the destination's state, and then sends the queued calls that need not wait any longer.
     private func advance(_ destination: Destination, _ change: (inout Lane) -> Void) {
         let now: ContinuousClock.Instant = .now
         let (request, headers, timer) = lanes.locked { lanes in

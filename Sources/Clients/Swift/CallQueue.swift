@@ -11,8 +11,8 @@ struct CallQueue<Call: Sendable>: Sendable {
     /// The maximum number of calls in a request. A node runs this many operations of a batch concurrently, so no call
     /// waits for a stalled operation.
     private static var maximumCalls: Int { 64 }
-    /// The size at which a request is full. It is low enough that a request with one more call still takes a node's
-    /// fast path.
+    /// The size in bytes at which a request is full. It is low enough that a request that exceeds it by one call still
+    /// takes a node's fast path.
     private static var targetBytes: Int { 46 << 10 }
 
     private var inFlight: [(id: UInt64, since: Instant)] = []
@@ -20,10 +20,11 @@ struct CallQueue<Call: Sendable>: Sendable {
     private var waiting: [Call] = []
     private var waitingBytes: Int = 0
 
-    /// The latest time at which `takeRequest` returns the waiting calls, or `nil` if there are none.
+    /// The time by which the waiting calls must be sent with `takeRequest`; `nil` if no call is waiting.
     var dueAt: Instant? { waiting.isEmpty ? nil : inFlight.first.map { $0.since + Self.maximumQueueDelay } }
 
-    /// Starts a request for a single call. Returns `nil` if the call should be queued instead.
+    /// Starts a request for a single call, and returns the request's ID. Returns `nil` if the call should be queued
+    /// instead.
     mutating func startAlone(at now: Instant) -> UInt64? {
         waiting.isEmpty && hasCapacity(at: now) ? start(at: now) : nil
     }
@@ -50,8 +51,8 @@ struct CallQueue<Call: Sendable>: Sendable {
 
     private mutating func start(at now: Instant) -> UInt64 {
         lastID += 1
-        // Full requests are sent even beyond the limit. They are not tracked, so they cannot prolong another call's
-        // wait.
+        // Full requests are sent even when `maximumInFlight` requests are in flight. Such additional requests are not
+        // tracked, so they cannot prolong another call's wait.
         if inFlight.count < Self.maximumInFlight { inFlight.append((lastID, now)) }
         return lastID
     }

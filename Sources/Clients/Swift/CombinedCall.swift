@@ -6,9 +6,11 @@ internal import Synchronization
 /// A call that waits to be sent in a batch with other calls, and then waits for its result.
 final class CombinedCall: Sendable {
     enum Delivery: Sendable {
-        /// The call has had no effect. The caller must send its own request, and then release the slot.
+        /// The call was not sent. The caller must send it in a separate request, and then release the slot, if there is
+        /// one.
         case alone(CallCombiner.Slot?)
-        /// - Parameter leader: the name of the key's leader, if the result includes it.
+        /// The call's result from the batch.
+        /// - Parameter leader: the name of the node that leads the key's partition, if the result includes it.
         case result(BatchResult, leader: String?)
         case failure(StoreError)
     }
@@ -30,7 +32,7 @@ final class CombinedCall: Sendable {
 
     var isWrite: Bool { operation.action != .get }
 
-    /// `nil` for an operation that is too long.
+    /// Encodes the operation. Fails if its JSON would exceed `maximumLength`.
     init?(_ operation: BatchOperation, deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant))
         throws(StoreError)
     {
@@ -86,8 +88,8 @@ final class CombinedCall: Sendable {
         return isNear(deadlines.server, other.deadlines.server) && isNear(deadlines.client, other.deadlines.client)
     }
 
-    /// Waits for the delivery, or until the task is cancelled.
-    /// - Parameter enqueue: is not called if the task is cancelled already.
+    /// Calls `enqueue`, and then waits for the call's `Delivery`, or until the task is cancelled.
+    /// - Parameter enqueue: queues this call. It is not called if the task is already cancelled.
     func wait(after enqueue: () -> Void) async -> Delivery {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -104,7 +106,7 @@ final class CombinedCall: Sendable {
         }
     }
 
-    /// Returns `false` if the call was cancelled, and must not be sent.
+    /// Marks the call as sent. Returns `false` if the call was cancelled, and must not be sent.
     func markSent() -> Bool {
         state.locked { state in
             guard case .waiting(let continuation, _) = state else { return false }
@@ -113,7 +115,7 @@ final class CombinedCall: Sendable {
         }
     }
 
-    /// Returns `false` if the call has already finished.
+    /// Resumes the waiting caller with `delivery`. Returns `false` if the call has already finished.
     @discardableResult
     func deliver(_ delivery: Delivery) -> Bool {
         guard case .waiting(let continuation, _) = finish() else { return false }

@@ -8,10 +8,10 @@ internal import Synchronization
 /// The HTTP clients of one `Transport`, which own its connections. They shut down when the transport is released.
 final class ConnectionPools: Sendable {
     private struct Key: Hashable {
-        /// The index in `NameLoops`; `nil` for IP addresses.
+        /// The index of the client's event loop in `NameLoops`; `nil` for servers that are reached by IP address.
         let loop: Int?
-        /// A stream's heartbeat interval; `nil` for ordinary requests. A read timeout applies to a whole client, so
-        /// streams have a separate client for each value from 1 to 60.
+        /// An event stream's heartbeat interval, from 1 to 60; `nil` for ordinary requests. Each interval needs a
+        /// separate client, because it determines the read timeout, which applies to a whole client.
         let heartbeatSeconds: Int?
     }
 
@@ -20,8 +20,8 @@ final class ConnectionPools: Sendable {
     private static let connectTimeout: TimeAmount = .seconds(10)
     /// The maximum number of connections to one server. Additional concurrent requests wait for a free one.
     private static let connections: Int = 64
-    /// The maximum number of streams to one server. It equals the number of TCP ports, so that the server's limit
-    /// applies first and the rejection comes with a reason.
+    /// The maximum number of event streams to one server. It equals the number of TCP ports, so that the server's limit
+    /// applies first and the caller receives a rejection with a reason.
     private static let streams: Int = 65_535
 
     private let tlsSettings: TLSConfiguration?
@@ -59,10 +59,10 @@ final class ConnectionPools: Sendable {
     }
 }
 
-/// Event loops for servers that are reached by name, which all clients of the process share.
+/// Dedicated event loops for servers that are reached by host name. All clients in the process share these loops.
 ///
-/// SwiftNIO resolves one name at a time on each loop. On the application's loops, a slow name would therefore delay the
-/// other servers and the application's own lookups.
+/// SwiftNIO resolves one name at a time on each loop. On the application's loops, a slow DNS lookup would therefore
+/// delay the connections to other servers, and the application's own lookups.
 private enum NameLoops {
     private static let maximumLoops: Int = 16
     private static let maximumNames: Int = 4_096

@@ -7,8 +7,8 @@ package import NIOSSL
 /// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create their HTTP clients
 /// from this type.
 package struct ConnectionSettings: Sendable {
-    /// How long an idle connection is kept. It is well below the idle timeouts of servers and proxies, because a
-    /// request can race with their closing of the connection.
+    /// How long an idle connection is kept. This is well below the idle timeouts of servers and proxies, so that a new
+    /// request does not race with the other end closing the connection.
     private static let idleTimeout = TimeAmount.seconds(5)
 
     private let timeout: HTTPClient.Configuration.Timeout

@@ -5,9 +5,9 @@ extension StoreClient {
         let committed: Bool
     }
 
-    /// Runs a transaction that is already encoded, and returns whether its comparisons succeeded. Bulk writers use it
-    /// to avoid the cost of `Codable` for every operation and result.
-    /// - Parameter key: any key of the transaction.
+    /// Runs a transaction that is already encoded, and returns whether its comparisons succeeded. Bulk writers use this
+    /// method to avoid the cost of `Codable` for every operation and result.
+    /// - Parameter key: any key of the transaction. It determines which node receives the request.
     package func commit(json: [UInt8], near key: Key) async throws(StoreError) -> Bool {
         guard let http = connection as? HTTPConnection else {
             throw StoreError(.invalid, "an encoded transaction requires a client that uses HTTP")

@@ -5,7 +5,7 @@ public struct Expiry: Hashable, Sendable {
     public var version: Version
     /// The remaining time according to the server's clock, or `nil` if the key does not expire.
     public var ttl: Duration?
-    /// In milliseconds since 1970; `nil` if the key does not expire.
+    /// When the key expires, in milliseconds since 1970; `nil` if it does not expire.
     public var expiresAt: UInt64?
 
     package init(version: Version, ttl: Duration? = nil, expiresAt: UInt64? = nil) {
@@ -40,8 +40,8 @@ extension StoreClient {
     /// Cost: a `get` and a `put` between the nodes. Errors are those of `put`.
     /// - Parameters:
     ///   - key: an existing key.
-    ///   - ttl: from now, above 0 and up to 100 years. `nil` removes the expiry.
-    ///   - version: if set, the change requires this version.
+    ///   - ttl: the time from now until the key expires, above 0 and up to 100 years. `nil` removes the expiry.
+    ///   - version: if set, the TTL is changed only if the key has this version.
     /// - Returns: the new expiry; `nil` if the key does not exist or has already expired.
     public func setTTL(
         _ key: String, _ ttl: Duration?, ifVersion version: Version? = nil

@@ -1,7 +1,7 @@
 internal import KVProtocols
 
-/// Connects to a cluster over HTTP. This file holds the code that all calls share: server selection, and the error when
-/// there is no response.
+/// Connects to a cluster over HTTP. This file holds the code that all calls share: server selection, retries and the
+/// handling of errors.
 struct HTTPConnection: StoreConnection {
     let timeout: Duration
     let transport: Transport
@@ -20,8 +20,9 @@ struct HTTPConnection: StoreConnection {
 
     /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
-    ///   - combined: converts the result of the request's `operation`, if that was sent in a batch.
-    ///   - read: converts a response to the result, or throws its error.
+    ///   - combined: converts the batch result to the call's result, if the request's `operation` was sent in a batch
+    ///     with other calls.
+    ///   - read: converts the HTTP response to the call's result, or throws the response's error.
     func call<Result>(
         _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
@@ -58,8 +59,8 @@ struct HTTPConnection: StoreConnection {
         var reservesFailoverTime: Bool
     }
 
-    /// Selects a server, and waits until one is usable. Probes outlive the call, so a slow address delays only the
-    /// first request.
+    /// Selects a server, and waits until one is usable. The health probes that this starts keep running after the call
+    /// has ended, so a slow address delays only the first request.
     func select(_ key: Key?, requiresRecentResponse: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
         let search = ServerSelector.Search(
             key: key, requiresRecentResponse: requiresRecentResponse, began: .now, headStart: attempts.headStart,
@@ -100,7 +101,8 @@ struct HTTPConnection: StoreConnection {
         }
     }
 
-    /// Treats the result of a combined call like the response to its own request.
+    /// Handles the result of a call that was sent in a batch as if it were the response to a separate request: updates
+    /// the routing state, and returns the value or throws the error.
     private func accept<Result>(
         _ result: BatchResult, to request: Request, from address: ServerAddress, leader: String?,
         _ convert: (BatchResult) -> Result?
@@ -143,7 +145,8 @@ struct HTTPConnection: StoreConnection {
             let reply = Reply(response: response, address: server.address, isWrite: request.isWrite)
             if response.status >= 400 {
                 let failure = reply.failure()
-                // Only the caller can interpret a missing value.
+                // Pass a "not found" response to `read`, because only the caller knows whether an absent key is an
+                // error.
                 guard failure.code == Reply.absent else { throw failure }
             }
             return try read(reply)
@@ -153,7 +156,7 @@ struct HTTPConnection: StoreConnection {
         }
     }
 
-    /// Marks the address as failed if another server might not have this error.
+    /// Marks the address as failed in the routing state, unless any other server would have returned the same error.
     func report(_ error: StoreError, at address: ServerAddress) {
         guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled,
             error.code != Reply.batchFullCode

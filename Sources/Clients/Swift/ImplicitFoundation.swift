@@ -1,4 +1,4 @@
-// Swift lets a program call the extensions in every module that its libraries import. A program that imports only
-// KVClient may therefore use `localizedDescription`, and this import keeps such a program compiling. Nothing here uses
-// Foundation, so static linking omits it.
+// This import keeps programs compiling that import only KVClient, but call Foundation's extensions such as
+// `localizedDescription`. Swift allows that if one of a program's libraries imports Foundation. This module does not
+// use Foundation, so static linking omits it.
 import Foundation

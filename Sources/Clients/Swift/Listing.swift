@@ -71,7 +71,7 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
         /// The request for the next page. Its `limit` is the number of elements still to fetch.
         private var request: ListingRequest
         private var page: ArraySlice<Element> = []
-        /// `nil` after the last page.
+        /// Where the next page starts: empty for the first page, and `nil` after the last.
         private var cursor: String? = ""
 
         init(listing: Listing) {
@@ -115,11 +115,12 @@ package struct ListingPage: Sendable {
     /// Empty unless the request includes values.
     let entries: [Entry]
     let prefixes: [String]
-    /// `nil` for the last page.
+    /// Where the next page starts; `nil` if this is the last page.
     let cursor: String?
 
+    /// Creates a page, provided that it is complete.
     /// - Parameter missingPartitions: the number of partitions that did not respond.
-    /// - Throws: `unavailable` if there are any, because a listing never omits keys silently.
+    /// - Throws: `unavailable` if any partition did not respond, because a listing never omits keys silently.
     package init(
         keys: [String], entries: [Entry], prefixes: [String], cursor: String?, missingPartitions: Int
     ) throws(StoreError) {

@@ -12,7 +12,7 @@ package struct CountDocument: Decodable, Sendable {
     package init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         count = try fields.decode(UInt32.self, forKey: .count)
-        // Required, so that another service's JSON is not mistaken for a result.
+        // The field must be present even if it is null, so that another service's JSON is not mistaken for a result.
         nextCursor = try fields.decode(String?.self, forKey: .nextCursor)
     }
 }

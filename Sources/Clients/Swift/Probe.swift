@@ -3,7 +3,8 @@ internal import KVDocuments
 /// Finds out which server is at an address and whether it can serve, using only requests without side effects.
 struct Probe: Sendable {
     let address: ServerAddress
-    /// The cluster ID that the server must confirm. Set for a discovered address.
+    /// The cluster ID that the server must confirm. Set if the client discovered the address, instead of being
+    /// configured with it.
     let requiredID: String?
     let fetchesMap: Bool
     let checksHealth: Bool
@@ -20,6 +21,7 @@ struct Probe: Sendable {
         }
     }
 
+    /// Requests the cluster map from the server, and records the map or the node's name in the routing state.
     /// - Returns: whether the server is a controller.
     private func identify(_ client: HTTPConnection) async throws(StoreError) -> Bool {
         let reply = try await get("/map", client)
@@ -39,12 +41,12 @@ struct Probe: Sendable {
     private func checkHealth(_ client: HTTPConnection) async throws(StoreError) {
         let reply = try await get("/health", client)
         let health = ServerHealth(reply.response.body)
-        // Older releases ignore the request header, so the response must confirm the ID.
+        // Older releases ignore the cluster ID in the request header, so the response must confirm the ID.
         if let requiredID, health?.clusterID != requiredID {
             throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongCluster)
         }
         guard let health else {
-            // A proxy may expose only some routes.
+            // Accept a response below 500 that is not a health report, because a proxy may not expose `/health`.
             if reply.response.status < 500 { return }
             throw reply.failure()
         }

@@ -1,7 +1,7 @@
 internal import KVSystem
 internal import Synchronization
 
-/// Wakes the calls that are waiting for a server when a probe finishes.
+/// Lets calls wait until a probe of a server finishes.
 final class ProbeWaiters: Sendable {
     private struct State: Sendable {
         var finished: UInt64 = 0

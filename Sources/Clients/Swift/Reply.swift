@@ -2,8 +2,8 @@ internal import FoundationEssentials
 internal import KVDocuments
 internal import KVProtocols
 
-/// A response to a request to the store. The response is trusted only if it has the store's format, because proxies,
-/// login pages and other services can respond too.
+/// Validates and decodes an HTTP response from the store. The response is trusted only if it has the store's format,
+/// because proxies, login pages and other services can respond too.
 struct Reply {
     static let rawType = "application/octet-stream"
     static let jsonType = "application/json"
@@ -32,7 +32,7 @@ struct Reply {
         return try decode(type)
     }
 
-    /// The result of a write to `key`.
+    /// Decodes the response to a successful write to `key`.
     func written(_ key: String) throws(StoreError) -> (version: Version, value: String?) {
         try expect(response.status == 201 ? 201 : 200, type: Reply.jsonType)
         let document = try decode(WriteResultDocument.self)
@@ -126,7 +126,7 @@ struct Reply {
 }
 
 extension EntryDocument {
-    /// `nil` when the value doesn't match its encoding.
+    /// The decoded value; `nil` if there is no value, or it does not match its encoding.
     package var bytes: [UInt8]? {
         guard let value else { return nil }
         guard encoding == "base64" else { return Array(value.utf8) }

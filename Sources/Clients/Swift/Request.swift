@@ -42,7 +42,7 @@ struct Request: Sendable {
 
     static func json(_ document: some Encodable) throws(StoreError) -> [UInt8] {
         let encoder = JSONEncoder()
-        // Escaped slashes could double the size of base64.
+        // Do not escape slashes, because that could double the size of a base64 value.
         encoder.outputFormatting = .withoutEscapingSlashes
         do { return Array(try encoder.encode(document)) } catch { throw StoreError(.invalid, "\(error)") }
     }

@@ -39,11 +39,12 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
         hostName = host.hasPrefix("[") || host.allSatisfy { $0.isNumber || $0 == "." } ? nil : String(host)
     }
 
-    /// Whether requests stay on this machine.
+    /// Whether the host is a loopback address or `localhost`, so that requests stay on this machine.
     package var isLocal: Bool {
         guard let host = URLComponents(string: url)?.host?.lowercased() else { return false }
         if host == "localhost" || host == "[::1]" || host == "::1" { return true }
-        // A name such as 127.example.org can resolve to any machine.
+        // Parse the address instead of checking its prefix, because a name such as 127.example.org can resolve to any
+        // machine.
         var address = [UInt8](repeating: 0, count: 4)
         return inet_pton(AF_INET, host, &address) == 1 && address[0] == 127
     }

@@ -1,4 +1,5 @@
-// An application needs only one import: it gets the client, and the few contract types that the API uses.
+// An application needs to import only this module, which re-exports the client and the few `KVProtocols` types that the
+// API uses.
 @_exported public import KVClient
 
 @_exported public import struct KVProtocols.BackendFactory

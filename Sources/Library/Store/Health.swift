@@ -14,7 +14,7 @@ extension StoreNode {
         /// Whether the node can serve calls. It can still have problems, or be rebuilding its replicas, so a
         /// readiness probe should use ``isReadyForRollout``.
         public let isReady: Bool
-        /// Causes come before their effects. Empty if the node is healthy.
+        /// The node's current problems, with causes before their effects. Empty if the node is healthy.
         public let problems: [Problem]
         /// Why ``isReadyForRollout`` is false, as a sentence; `nil` if it is true.
         public let rolloutObstacle: String?
@@ -30,6 +30,7 @@ extension StoreNode {
 
         let hasJoined: Bool
 
+        /// Creates the health status.
         /// - Parameter obstacle: why a rollout must wait although the node is ready.
         init(isReady: Bool, problems: [Problem], obstacle: String? = nil, hasJoined: Bool = false) {
             self.isReady = isReady

@@ -18,7 +18,7 @@ public import ServiceLifecycle
 /// paused leader can overlap with its successor: pass the fencing token to other systems, or compare `owner` in a
 /// transaction.
 public struct LeaderElection: Service {
-    /// The delay between two terms, which keeps failing work from running in a tight loop.
+    /// The delay before an instance rejoins the election, which keeps failing work from running in a tight loop.
     private static let rejoinDelay: Duration = .seconds(1)
 
     private let name: String
@@ -31,10 +31,10 @@ public struct LeaderElection: Service {
     /// Creates an election without joining it. ``run()`` checks the arguments.
     /// - Parameters:
     ///   - name: the lock's key, up to 200 bytes.
-    ///   - store: a node's own client, or one for a remote cluster.
+    ///   - store: an embedded node's client, or a client for a remote cluster.
     ///   - ttl: the time until another instance takes over from a crashed leader, from 1 second to 24 hours.
     ///   - label: identifies this instance in ``leader()``, in up to 1024 bytes. The default is `host:pid`.
-    ///   - logger: receives the start and the end of each term, and store errors.
+    ///   - logger: logs when this instance gains and loses leadership, and errors from the store.
     ///   - lead: the leader's work. It is cancelled when the lock is lost or the service stops.
     public init(
         _ name: String, store: StoreClient, ttl: Duration = .seconds(15), label: String? = nil,
@@ -54,8 +54,8 @@ public struct LeaderElection: Service {
     /// return, and resigns, so that the next leader starts immediately.
     ///
     /// If the work returns, the lock is lost, or the store fails, the instance rejoins the election a second later.
-    /// - Throws: after resigning, any other error of the work. A `StoreError` ends the service only if a retry cannot
-    ///   help: its kind is `invalid` or `refused`.
+    /// - Throws: any other error from the work, after the instance has resigned. A `StoreError` is thrown only if a
+    ///   retry cannot help: its kind is `invalid` or `refused`.
     public func run() async throws {
         try await cancelWhenGracefulShutdown {
             repeat { try await serveTerm() } while await Attempts.wait(Self.rejoinDelay)

@@ -35,7 +35,8 @@ package struct NodeDescription {
         addCluster(to: &configuration)
         for index in members.indices {
             addMember(index, listenHost: index == own ? listenHost : nil, to: &configuration)
-            // The format requires a separate directory for every node, but a node opens only its own.
+            // The configuration format requires a separate data directory for every node. The other nodes' paths are
+            // placeholders, because this process opens only this node's directory.
             addBackend(of: index, path: index == own ? path : "\(path).member\(index)", to: &configuration)
         }
         for (key, value) in settings.sorted(by: { $0.key < $1.key }) {

@@ -4,10 +4,10 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 
-/// Runs a node's assembly, and turns both a graceful shutdown and a cancellation into an orderly stop.
+/// Runs an embedded node, and turns both a graceful shutdown and a task cancellation into an orderly stop.
 final class NodeRunner: Sendable {
-    /// How long a stopping node waits for the holders of locks and sessions. It then waits as long again for requests
-    /// in progress.
+    /// How long a stopping node waits for the application to release its locks and sessions. The node then waits up to
+    /// the same time for requests in progress.
     private static let gracePeriod = Duration.seconds(10)
 
     /// A service that returns when `signal` finishes, and thereby shuts its group down.
@@ -47,7 +47,7 @@ final class NodeRunner: Sendable {
         let stopping = Task.detached { [self] in
             for await _ in stopRequest {}
             await awaitHolders()
-            // A node that is still waiting for its disk or its peers has nothing to hand over.
+            // Cancel a node that is still waiting for its disk or its peers, because it has no leadership to transfer.
             if frontEnd.listener == nil { work.cancel() } else { trigger.finish() }
         }
         let result = await withTaskCancellationOrGracefulShutdownHandler {
@@ -62,8 +62,9 @@ final class NodeRunner: Sendable {
     }
 
     /// Waits up to `gracePeriod` for the running calls of `withLock` and `withSession` to return. When one service of a
-    /// group fails, the group cancels all other services together, so these calls may only just have begun to clean up.
-    /// The node does not release their locks and keys itself, because it cannot know that their work has ended.
+    /// `ServiceGroup` fails, the group cancels all other services together, so these calls may only just have begun to
+    /// clean up. The node does not release their locks and keys itself, because it cannot know whether the work that
+    /// they protect has ended.
     private func awaitHolders() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
         while frontEnd.holders.count > 0, frontEnd.listener != nil {

@@ -22,7 +22,7 @@ public final class StoreNode: Service {
     public struct Failure: LocalizedError, CustomStringConvertible {
         /// The problem and its fix. An invalid configuration has one line for each problem.
         public let description: String
-        /// The cause, if it is the data directory or the backend.
+        /// The underlying error, if the data directory or the backend caused the failure.
         public let storageError: StorageError?
 
         public var errorDescription: String? { description }
@@ -49,8 +49,8 @@ public final class StoreNode: Service {
     public let store: StoreClient
 
     /// The cluster's configuration as JSON, for commands that need a configuration file, such as
-    /// `kv security init --config`. For a node that was created from values, the other members' backends and settings
-    /// are placeholders. The text includes the secret options of backends.
+    /// `kv security init --config`. If the node was created without a configuration file, the other members' backends
+    /// and settings are placeholders. The text includes the secret options of backends.
     public let configurationJSON: String
 
     private static let pollInterval: Duration = .milliseconds(50)
@@ -58,13 +58,15 @@ public final class StoreNode: Service {
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
 
-    /// Creates a node without a configuration file. The arguments are validated like that file. It opens nothing yet.
+    /// Creates a node without a configuration file. The arguments are validated by the same rules as such a file. No
+    /// port or directory is opened until the node runs.
     /// - Parameters:
     ///   - name: this node's name in `members`.
     ///   - backend: where this node stores its data. Each node may use a different type.
-    ///   - policy: the number of replicas and the quorums. A smaller cluster has one replica per node.
-    ///   - members: all nodes, including this one, in the same order everywhere: the first creates the cluster. The
-    ///     default is this node alone, on loopback with the default ports.
+    ///   - policy: the number of replicas and the quorums. A cluster with fewer nodes than replicas has one replica per
+    ///     node.
+    ///   - members: all nodes, including this one, in the same order on every node. The first member creates the
+    ///     cluster. The default is only this node, on loopback with the default ports.
     ///   - listenHost: the local address to listen on, such as `0.0.0.0`. The default is the member's host.
     ///   - securityDirectory: the certificates and tokens from `kv security init`. It turns on TLS and authentication,
     ///     and is required for addresses other than loopback, unless you set `cluster.allow_insecure_network`.
@@ -84,7 +86,8 @@ public final class StoreNode: Service {
         try self.init(description, logger: logger)
     }
 
-    /// As above, with settings that are all text, such as those from the environment.
+    /// Creates a node without a configuration file, from settings that are all text, such as those from the
+    /// environment. Otherwise the same as the initializer that takes `OptionValue` settings.
     @_disfavoredOverload
     public convenience init(
         _ name: String = "node1", backend: Backend, policy: ReplicationPolicy = .standard, members: [Member]? = nil,
@@ -96,7 +99,9 @@ public final class StoreNode: Service {
             securityDirectory: securityDirectory, settings: settings.mapValues(OptionValue.string), logger: logger)
     }
 
-    /// - Parameter hasNoPredecessor: see `ControllerSettings.hasNoPredecessor`.
+    /// Creates a node from `description`.
+    /// - Parameter hasNoPredecessor: whether it is certain that the nodes never belonged to an earlier cluster. See
+    ///   `ControllerSettings.hasNoPredecessor`.
     package convenience init(
         _ description: NodeDescription, hasNoPredecessor: Bool = false, logger: Logger
     ) throws(Failure) {
@@ -186,8 +191,9 @@ public final class StoreNode: Service {
     /// The node's own view of its health, as also reported by its `/health` endpoint. It returns within two seconds.
     public func health() async -> Health { await frontEnd.health() }
 
-    /// Waits until ``Health/isReadyForRollout`` is true. The node may start later than this call.
-    /// - Parameter limit: the longest wait. With an empty directory, a node is ready only after its rebuild.
+    /// Waits until ``Health/isReadyForRollout`` is true. You may call this before the node has started.
+    /// - Parameter limit: the timeout. With an empty data directory, a node is ready only after its replicas are
+    ///   rebuilt.
     /// - Throws: ``Failure`` with the reason, if the node is not ready within `limit`, or `CancellationError`.
     public func waitUntilReady(within limit: Duration = .seconds(600)) async throws {
         let start: ContinuousClock.Instant = .now
@@ -199,14 +205,14 @@ public final class StoreNode: Service {
         }
     }
 
-    /// Moves this node's replicas to the other members, and permanently removes it from the cluster.
+    /// Moves this node's replicas to the other members, and permanently removes the node from the cluster.
     ///
     /// On return, the removal is durable and the node has no replicas. ``store`` keeps working until the program stops
-    /// the node, which then disappears from `kv nodes`, and whose directory you can delete. The call needs no token,
-    /// and can be repeated. After a timeout or a cancellation the drain continues, and `kv undrain` cancels it.
-    /// - Parameter limit: the longest wait for the replicas to move.
-    /// - Throws: ``Failure`` with the reason if the node is not running, if too few healthy nodes would remain, in
-    ///   which case nothing has changed, or after `limit`. Also `CancellationError`.
+    /// the node. The node then disappears from `kv nodes`, and you can delete its directory. The call needs no token,
+    /// and can be repeated. After a timeout or a cancellation the drain continues; `kv undrain` cancels the drain.
+    /// - Parameter limit: the timeout for moving the replicas.
+    /// - Throws: `CancellationError`, or ``Failure`` with the reason if the node is not running, `limit` has elapsed,
+    ///   or too few healthy nodes would remain. In the last case, nothing has changed.
     public func decommission(within limit: Duration = .seconds(600)) async throws {
         guard frontEnd.listener != nil else {
             throw Failure("\(name) cannot leave its cluster, because it is not running; call waitUntilReady() first")

@@ -21,6 +21,7 @@ final class NodeRun: Sendable {
 
     func cancel() { task.cancel() }
 
+    /// Cancels the run, and waits until it has ended.
     /// - Throws: the error of the run.
     func stop() async throws {
         task.cancel()

@@ -53,7 +53,8 @@ public nonisolated(nonsending) func withTestCluster<Value>(
 
 /// The cluster of ``withTestCluster(nodes:policy:backend:settings:logger:_:)``.
 public actor TestCluster {
-    /// The nodes, named `node1`, `node2` and so on. Each one's `store` is the client that its host program would use.
+    /// The nodes, named `node1`, `node2` and so on. A node's `store` is the in-process client that an application would
+    /// use.
     public nonisolated let nodes: [StoreNode]
     /// The nodes' addresses, in the same order.
     public nonisolated let members: [StoreNode.Member]
@@ -101,9 +102,9 @@ public actor TestCluster {
         self.directory = directory
     }
 
-    /// Stops a node gracefully, and keeps its data. Does nothing if it is stopped.
-    /// - Parameter index: its position in ``nodes``.
-    /// - Throws: `StoreNode.Failure` if there is no such node, or it has failed.
+    /// Stops a node gracefully, and keeps its data. Does nothing if the node is already stopped.
+    /// - Parameter index: the node's position in ``nodes``.
+    /// - Throws: `StoreNode.Failure` if there is no such node, or the node has failed.
     public func stop(_ index: Int) async throws {
         try check(index)
         guard let run = runs[index] else { return }
@@ -111,9 +112,10 @@ public actor TestCluster {
         try await run.stop()
     }
 
-    /// Starts a stopped node with its data and ports, and waits until it accepts calls. Does nothing if it is running.
-    /// - Parameter index: its position in ``nodes``.
-    /// - Throws: `StoreNode.Failure` if there is no such node, or it fails or does not start within a minute.
+    /// Starts a stopped node with its data and ports, and waits until it accepts calls. Does nothing if the node is
+    /// already running.
+    /// - Parameter index: the node's position in ``nodes``.
+    /// - Throws: `StoreNode.Failure` if there is no such node, or the node fails or does not start within a minute.
     public func start(_ index: Int) async throws {
         try check(index)
         if runs[index] == nil { runs[index] = NodeRun(nodes[index]) }

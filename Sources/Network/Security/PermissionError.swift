@@ -1,4 +1,4 @@
-/// A request that its sender's grant does not allow.
+/// Thrown when the sender's permissions, its `Grant`, do not allow a request.
 package struct PermissionError: Error, Hashable, Sendable {
     package let message: String
 }
@@ -11,6 +11,7 @@ extension Grant {
                 + "\(needed.rawValue) permission")
     }
 
+    /// Throws unless this grant's key prefix covers `bytes`.
     /// - Parameter bytes: a key, or a prefix of keys.
     package func require(covering bytes: [UInt8]) throws(PermissionError) {
         guard !covers(bytes) else { return }

@@ -3,7 +3,7 @@ internal import Glibc
 internal import KVProtocols
 internal import KVSystem
 
-/// Files that only their owner may read.
+/// Writes and checks files that hold secrets, such as private keys and tokens. Only their owner should read them.
 enum SecretFile {
     /// Atomically replaces `path` with a new file, so that readers see either the old content or the new. Durable on
     /// return. The new file keeps the old one's owner, group and mode, so a server can still read it after root has
@@ -23,11 +23,11 @@ enum SecretFile {
         }
     }
 
-    /// Checks the permissions of a private key. Containers need some leniency: Compose keeps the owner and mode of the
-    /// host's file, and Kubernetes links to root-owned files that are group- or world-readable.
+    /// Checks the permissions of a private key. The check is lenient enough for containers: Docker Compose keeps the
+    /// owner and mode of the host's file, and Kubernetes links to root-owned files that are group- or world-readable.
     /// - Parameter user: the user that reads the file.
-    /// - Returns: a warning for the operator, if any. The file is still used.
-    /// - Throws: if this process cannot read the file, or if it belongs to this user and other users can read it.
+    /// - Returns: a warning for the operator if every user can access the file. The caller may still use the file.
+    /// - Throws: if this process cannot read the file, or if the file belongs to `user` and other users can read it.
     static func check(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
         let file = try inspect(path)
         let isOwn = file.st_uid == user && user != 0
@@ -39,7 +39,7 @@ enum SecretFile {
         return "\(path) is accessible to every user of this machine; restrict it with chmod 640 or a stricter mode"
     }
 
-    /// The status of the file at `path`, following symbolic links.
+    /// Checks that this process can read the file at `path`, and returns the file's `stat`. Follows symbolic links.
     /// - Throws: if the file is missing or unreadable. The error suggests a fix.
     @discardableResult
     static func inspect(_ path: String) throws(SecurityError) -> stat {

@@ -10,10 +10,10 @@ import NIOSSL
 /// `ca.crt` and `ca.key` are the CA, `NAME.crt` and `NAME.key` belong to each process, `tokens.json` is a `TokenFile`,
 /// and `admin.token` holds the first token.
 public struct SecurityDirectory: Sendable {
-    /// A process that has a certificate.
+    /// A node or a separate controller, each of which has its own certificate.
     public struct Member: Sendable {
         public let name: String
-        /// The host names and addresses at which it can be reached.
+        /// The host names and addresses at which the process can be reached.
         public let hosts: [String]
 
         public init(name: String, hosts: some Sequence<String>) {
@@ -93,7 +93,8 @@ public struct SecurityDirectory: Sendable {
         try write(read("ca.new.crt"), to: "ca.crt")
     }
 
-    /// Creates a CA with a unique subject, because TLS libraries look up the CAs of a bundle by subject.
+    /// Creates a CA in the files `FILE.crt` and `FILE.key`. Its subject is unique, because TLS libraries look up the
+    /// CAs of a bundle by subject.
     private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
         let spec = OpenSSL.CertificateSpec(
             subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
@@ -105,6 +106,7 @@ public struct SecurityDirectory: Sendable {
         try SecretFile.restrict("\(path)/\(file).key")
     }
 
+    /// Creates a certificate for `member`, unless it has one that is valid for longer than `renewalTime`.
     /// - Parameter renewing: whether to replace a certificate that is not yet due for renewal.
     /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
@@ -122,16 +124,18 @@ public struct SecurityDirectory: Sendable {
                 "extendedKeyUsage = serverAuth, clientAuth", "authorityKeyIdentifier = keyid",
                 "subjectAltName = URI:" + ([ClusterCertificates.identity(member.name)] + names).joined(separator: ", "),
             ], validity: validity(days: Self.memberDays, replacing: certificate))
-        // A renewed key keeps the permissions that its server relies on.
+        // Restrict only a new key file. An existing file keeps its permissions, which its server may rely on.
         let isNewKey = !has(key)
         try openssl.issue(spec, as: member.name, isSelfSigned: false)
         if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
         return true
     }
 
-    /// The validity period of a new certificate, in seconds since 1970. A replacement is backdated no further than the
-    /// start of the certificate in `file`. The reason is that a cluster rejects a certificate that starts before the
-    /// node's join certificate, which might not have been backdated. See `Credential.standing`.
+    /// The validity period of a new certificate, in seconds since 1970.
+    ///
+    /// A replacement is backdated no further than the start of the certificate in `file`. A cluster rejects a node's
+    /// certificate if it starts before the one with which the node joined, and that earlier certificate might not have
+    /// been backdated. See `Credential.standing`.
     private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
         let now = Int(Date().timeIntervalSince1970)
         // If the file is missing or corrupt, there is no previous start date to respect.

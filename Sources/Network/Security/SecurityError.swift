@@ -3,7 +3,7 @@ internal import FoundationEssentials
 /// A problem with the security directory. `description` includes the fix.
 public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible {
     public var path: String
-    /// A clause whose subject is the path.
+    /// What is wrong with the file, phrased to follow its path, such as "is missing".
     public var problem: String
 
     public init(path: String, _ problem: String) {

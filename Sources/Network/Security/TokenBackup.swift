@@ -30,8 +30,9 @@ extension TokenFile {
     package var ledger: TokenLedger { TokenLedger(tokens: entries.map(\.token), revoked: revoked) }
 
     /// Adds a backup's tokens and revocations, and removes the entries that are revoked.
-    /// - Parameter known: the tokens and revocations known to the file and to this machine's processes.
-    /// - Returns: the names of the valid tokens that were skipped, because a file holds only one token per name.
+    /// - Parameter known: the tokens and revocations that this file and this machine's processes already have.
+    /// - Returns: the names of the backup's valid tokens that were skipped, because a file holds only one token per
+    ///   name.
     package mutating func restore(_ backup: TokenLedger, known: TokenLedger) -> [String] {
         let (merged, saved) = (known.merging(backup), Set(backup.tokens.map(\.sha256)))
         let revokedFingerprints = Set(merged.revoked)

@@ -10,7 +10,7 @@ public struct TokenFile: Sendable {
         /// The SHA-256 hash of the whole token, in hexadecimal digits.
         public var sha256: String
         public var rights: Grant.Rights
-        /// The prefix of the permitted keys.
+        /// The key prefix to which the token is restricted, if any.
         public var prefix: String?
 
         public init(_ token: AccessToken, name: String, rights: Grant.Rights, prefix: String?) {
@@ -80,7 +80,7 @@ public struct TokenFile: Sendable {
         return entries.count < count
     }
 
-    /// Records revocations for the cluster. The tokens need not be in this file.
+    /// Adds the tokens to `revoked`, so that the whole cluster revokes them. They need not be entries of this file.
     package mutating func revoke(_ tokens: [TokenLedger.Token]) {
         revoked = Set(revoked + tokens.map(\.fingerprint)).sorted()
     }

@@ -2,11 +2,12 @@ internal import FoundationEssentials
 import Glibc
 package import KVProtocols
 
-/// One process's replica of the cluster's tokens. It converts edits of the local token file into ledger changes.
+/// One process's replica of the cluster's tokens, the `TokenLedger`. It also converts edits of the local token file
+/// into changes to that ledger.
 package struct TokenReplica: Hashable, Sendable, Codable {
     package private(set) var ledger = TokenLedger()
-    /// The entries of the token file at the last import. Each maps to the earliest `changed` time of a file that
-    /// contained it.
+    /// The tokens that the token file had at the last import. Each maps to the earliest modification time
+    /// (`TokenFile.changed`) of an imported file that contained the token.
     private var imported: [TokenLedger.Token: UInt64] = [:]
 
     package static func path(inDataDirectory directory: String) -> String { "\(directory)/.kv/cluster-tokens.json" }
@@ -35,7 +36,8 @@ package struct TokenReplica: Hashable, Sendable, Codable {
         var next: [TokenLedger.Token: UInt64] = [:]
         for token in current { next[token] = min(imported[token] ?? UInt64.max, file.changed ?? 0) }
         let changed = file.changed ?? UInt64.max
-        // An older copy of the file lacks newer entries, which does not mean that an operator deleted them.
+        // Find the tokens that were deleted or edited. Skip a token if the file predates it: an older copy of the file
+        // lacks newer tokens, although no operator deleted them.
         for (old, since) in imported where next[old] == nil && changed >= since {
             guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
                 revoked.append(old.fingerprint)
@@ -54,7 +56,7 @@ extension TokenFile.Entry {
         TokenLedger.Token(name: name, sha256: sha256, rights: rights.rawValue, prefix: prefix ?? "")
     }
 
-    /// `nil` for permissions that this release does not know.
+    /// Converts a ledger's token into an entry. Fails if the token has permissions that this release does not know.
     init?(_ token: TokenLedger.Token) {
         guard let rights = Grant.Rights(rawValue: token.rights) else { return nil }
         self.rights = rights

@@ -1,10 +1,10 @@
 internal import KVProtocols
 
-/// Determines a process's valid tokens: those of its file until it receives the cluster's ledger, and from then on
-/// those of its replica.
+/// Determines which tokens a process accepts. At first, these are the tokens in its local token file. Once the process
+/// has received the cluster's `TokenLedger`, they are the tokens in its replica of that ledger.
 struct TokenSources {
-    /// While reports fail, only one in this many includes the ledger. A ledger can be large, so it must not delay an
-    /// election or accompany every retry.
+    /// While reports to the controller fail, the ledger is attached to only one report in this many. A ledger can be
+    /// large, so it must not delay an election or accompany every retry.
     private static let failuresPerLedger = 8
 
     private(set) var file: TokenFile
@@ -12,7 +12,8 @@ struct TokenSources {
     private var saved: TokenReplica?
     private var isAheadOfController = false
     private var failedReports = 0
-    /// Fingerprints that an unverified sender reported as revoked. They are never saved or reported.
+    /// The fingerprints of tokens that an unverified sender reported as revoked. This process rejects those tokens
+    /// until `endSuspensions`, but never saves or reports the fingerprints.
     private var suspended: Set<String> = []
 
     init(file: TokenFile) { self.file = file }
@@ -28,7 +29,8 @@ struct TokenSources {
     var unsaved: TokenReplica? { replica == saved ? nil : replica }
 
     var report: TokenReport {
-        // Without a controller, reports go to the other nodes, which may have lost their revocations.
+        // While no controller responds, reports go to the other nodes. Attach the ledger from time to time, because
+        // those nodes may have lost their revocations.
         let isDue = failedReports > 0 && failedReports.isMultiple(of: Self.failuresPerLedger)
         return TokenReport(
             digest: replica?.ledger.digest, saved: replica?.ledger.digest == saved?.ledger.digest,
@@ -45,7 +47,8 @@ struct TokenSources {
         replica?.importFile(file)
     }
 
-    /// - Parameter ledger: the controller's response to `report`.
+    /// Merges the controller's response to `report` into the replica.
+    /// - Parameter ledger: the controller's ledger, if the response included it.
     mutating func receive(_ ledger: TokenLedger?) {
         (isAheadOfController, failedReports) = (false, 0)
         guard let ledger else { return }

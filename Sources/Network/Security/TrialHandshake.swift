@@ -2,7 +2,8 @@ import NIOCore
 import NIOEmbedded
 import NIOSSL
 
-/// An in-memory TLS handshake. It applies the same checks as real connections, so none of them has to be reimplemented.
+/// Tests two TLS configurations with an in-memory handshake. The handshake applies the same checks as a real
+/// connection, so those checks need not be reimplemented.
 enum TrialHandshake {
     /// The number of round trips, which is enough for a TLS 1.3 handshake with a retry.
     private static let rounds = 4

@@ -2,7 +2,7 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// The open connections whose handshake used CAs that are all still trusted.
+/// Tracks the open TLS connections that were established while only the currently trusted CAs were in use.
 final class TrustedConnections: Sendable {
     private struct Entry {
         let channel: any Channel
@@ -19,9 +19,11 @@ final class TrustedConnections: Sendable {
 
     func contains(_ channel: any Channel) -> Bool { entries.locked { $0[ObjectIdentifier(channel)] != nil } }
 
-    /// Closes every connection that was authenticated by a certificate, because the TLS library does not report which
-    /// CA verified a connection. A connection whose handshake is in progress has no certificate yet and stays open, so
-    /// its requests must check `contains`.
+    /// Empties this set, and closes every connection that was authenticated by a certificate. All must be closed,
+    /// because the TLS library does not report which CA verified a connection.
+    ///
+    /// A connection whose handshake is in progress has no certificate yet and stays open. Request handlers must
+    /// therefore check `contains`.
     func distrustAll() {
         for entry in entries.locked({ exchange(&$0, with: [:]) }).values {
             entry.channel.eventLoop.execute {

@@ -6,7 +6,7 @@ internal import Synchronization
 public final class HeldLock: Sendable {
     package enum Release: Sendable {
         case released
-        /// The key no longer had the owner's value.
+        /// The lock had already been lost: its key no longer had the value `owner`.
         case notOwner
         /// The lock remains until it expires.
         case failed(StoreError)
@@ -18,8 +18,8 @@ public final class HeldLock: Sendable {
         var lastFailure: StoreError?
     }
 
-    /// When the lock is renewed, and when it is considered lost. Both are fractions of the TTL, measured from when the
-    /// last successful renewal was sent.
+    /// The fractions of the TTL after which the lock is renewed, and after which it is considered lost. Both are
+    /// measured from when the last successful renewal was sent.
     private static let renewAfter = 0.2
     private static let lostAfter = 0.75
 
@@ -39,10 +39,12 @@ public final class HeldLock: Sendable {
     /// The lock's key.
     public var name: String { claim.name }
 
-    /// The key's value, which is unique to this acquisition. A transaction can compare it to write only under the lock.
+    /// The value of the lock's key, which is unique to this acquisition. To write only while the lock is held, compare
+    /// the key with this value in a transaction.
     public var owner: [UInt8] { claim.owner }
 
-    /// Whether at least a quarter of the TTL remains. Sends no request. Once false, it stays false.
+    /// Whether the lock is still safely held, which requires that at least a quarter of its TTL remains. Sends no
+    /// request. Once false, it stays false.
     public var isHeld: Bool { state.locked { isValid($0) } }
 
     /// When the lock is considered lost, unless it is renewed first.
@@ -62,7 +64,8 @@ public final class HeldLock: Sendable {
 
     package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
         let key = try Arguments.key(name)
-        // Unmatched or empty braces would put the queue in a different slot from the lock.
+        // Unmatched or empty braces would make the keys of the lock's queue hash to a different slot from the lock's
+        // key.
         let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
         let tag = key.bytes.drop { $0 != open }.dropFirst()
         let hasTag = tag.first != close && tag.contains(close)
@@ -80,7 +83,8 @@ public final class HeldLock: Sendable {
 
     /// Renews the lock until it is lost, and returns the reason. Returns `nil` if the task is cancelled.
     package func keep(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
-        // Most locks are released before their first renewal, and stopping the tasks below would delay that.
+        // Start the tasks below only when the first renewal is due. Most locks are released earlier, and stopping the
+        // tasks would delay the release.
         guard await LockClaim.sleepUnlessCancelled(until: renewalTime) else { return nil }
         return await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await self.renew(onRenewal) }

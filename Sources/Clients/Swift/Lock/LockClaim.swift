@@ -2,9 +2,13 @@ internal import FoundationEssentials
 import Glibc
 internal import KVProtocols
 
-/// The transactions of one acquisition, as in docs/reference/clients.md. `_lock_claim.py` is the Python equivalent.
+/// The transactions with which one client acquires, renews and releases a lock, and waits in its queue.
+/// docs/reference/clients.md describes the protocol, and `_lock_claim.py` is the Python equivalent.
 ///
-/// Every write is conditional or affects only the queue, so a delayed one is safe.
+/// The queue is a chain of keys. Each waiter has a random ticket, and a queue entry whose key ends with that ticket.
+/// The tail key holds the last waiter's ticket.
+///
+/// Every write is conditional or affects only the queue, so a delayed write is safe.
 struct LockClaim: Sendable {
     /// An acknowledged write of the lock's key. Its TTL began no earlier than `sentAt`.
     struct Lease {
@@ -14,8 +18,8 @@ struct LockClaim: Sendable {
 
     enum Attempt {
         case acquired(Lease)
-        /// The lock was not acquired. `queue` is the queue's tail key or, after joining the queue, the preceding
-        /// waiter's entry.
+        /// The lock was not acquired. `holder` is the entry of the lock's key. `queue` is the entry of the queue's tail
+        /// key or, once this waiter has joined the queue, the preceding waiter's queue entry.
         case busy(holder: Entry?, queue: Entry?)
     }
 
@@ -79,13 +83,13 @@ struct LockClaim: Sendable {
     }
 
     mutating func join() async throws(StoreError) {
-        // After an unknown outcome, other waiters may be queued behind the old entry. Reusing that entry could form a
-        // cycle.
+        // Use a new ticket, and delete any entry from an earlier attempt. If that attempt's outcome was unknown, other
+        // waiters may be queued behind the old entry, so reusing it could form a cycle.
         let stale = dequeueOperations
         let ticket = Self.randomID()
         self.ticket = ticket
-        // The get returns the previous tail. With compare-and-swap, each arrival would make all other arriving waiters
-        // retry.
+        // Read the previous tail and replace it in one unconditional transaction. With compare-and-swap, each arrival
+        // would make all other arriving waiters retry.
         let last: Entry? = try await store.transaction(then: [.get(tailKey)] + entries(ticket) + stale).results[0].entry
         isQueued = true
         predecessorKey = last.map { queueEntryKey($0.value) }
@@ -104,7 +108,8 @@ struct LockClaim: Sendable {
         var mayHaveDeleted = false
         while true {
             do throws(StoreError) {
-                // A retry cannot distinguish its own earlier deletion from another client's.
+                // If an earlier attempt may have deleted the key, report success, because a retry cannot distinguish
+                // that deletion from another client's.
                 return try await releaseOnce() || mayHaveDeleted ? .released : .notOwner
             } catch {
                 guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
@@ -144,7 +149,7 @@ struct LockClaim: Sendable {
     private static func randomID() -> [UInt8] {
         let digits = Array("0123456789abcdef".utf8)
         var id: [UInt8] = []
-        // Each random number costs a system call.
+        // Take 16 digits from each random number, because each number costs a system call.
         for _ in 0..<2 {
             let bits = UInt64.random(in: 0...UInt64.max)
             for shift in stride(from: 0, to: 64, by: 4) { id.append(digits[Int((bits >> UInt64(shift)) & 15)]) }

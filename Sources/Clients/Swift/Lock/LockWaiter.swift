@@ -11,8 +11,11 @@ struct LockWaiter {
     private var refreshAt = ContinuousClock.now
     private var mayHaveWritten = false
 
-    /// - Parameter timeout: how long failures are retried before the waiter has joined the queue, and after `wait` has
-    ///   elapsed.
+    /// Creates a waiter.
+    /// - Parameters:
+    ///   - wait: the maximum wait for the lock; `nil` waits indefinitely.
+    ///   - timeout: how long failed requests are retried. It applies only before the waiter has joined the queue, and
+    ///     after `wait` has elapsed.
     init(_ claim: LockClaim, wait: Duration?, timeout: Duration, onQueued: @escaping @Sendable () -> Void) {
         self.claim = claim
         self.timeout = timeout
@@ -29,10 +32,12 @@ struct LockWaiter {
                 progressAt = .now
             } catch {
                 if error.mayHaveHappened { mayHaveWritten = true }
-                // A queued waiter keeps waiting through outages, but a wrong address must be reported.
+                // A queued waiter keeps waiting through outages. Otherwise retries are limited, so that a wrong server
+                // address is reported.
                 let hasTime = (claim.isQueued && !isLast) || ContinuousClock.now < progressAt + timeout
                 guard error.isTemporary, hasTime else {
-                    // If this fails too, the keys expire, and the first error is the one to report.
+                    // Release whatever was written. If the release fails too, the keys expire, and the first error is
+                    // still the one to report.
                     if mayHaveWritten { _ = await Task { [claim] in await claim.release(retryingFor: .zero) }.value }
                     throw error
                 }

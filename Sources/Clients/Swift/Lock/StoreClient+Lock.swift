@@ -4,7 +4,8 @@ extension StoreError.Kind {
 }
 
 extension StoreClient {
-    /// Waits for a distributed lock, runs `body` while renewing it, and releases it. The lock is not reentrant.
+    /// Waits for a distributed lock, runs `body` while renewing the lock, and then releases it. The lock is not
+    /// reentrant.
     ///
     /// If the lock is lost, `body` is cancelled. If the cluster is unavailable for the release, the lock expires and
     /// the result of `body` is still returned.
@@ -16,8 +17,9 @@ extension StoreClient {
     ///   - wait: the maximum wait. Zero tries once, and `nil` waits indefinitely.
     ///   - label: identifies the holder to other clients, in up to 1024 bytes. The default is `host:pid`.
     ///   - body: the work to do while the lock is held.
-    /// - Throws: before `body` runs, the errors of `transaction`, or `StoreError` of the kind `conflict` if the lock is
-    ///   still held after `wait`. Afterwards, the kind `lockLost` if the lock was lost, or else the error of `body`.
+    /// - Throws: before `body` runs, the errors of `transaction`, or `StoreError` of the kind `conflict` if another
+    ///   client still holds the lock after `wait`. Afterwards, the kind `lockLost` if the lock was lost, or else the
+    ///   error of `body`.
     public func withLock<Value: Sendable>(
         _ name: String, ttl: Duration = .seconds(15), wait: Duration? = nil, label: String? = nil,
         _ body: @escaping @Sendable (HeldLock) async throws -> Value

@@ -7,7 +7,8 @@ import KVProtocols
 import KVSecurity
 import KVService
 
-/// Connects to a cluster through the `KeyService` of a node in this process. This file holds the single-key calls.
+/// Connects a `StoreClient` to a cluster through the `KeyService` of a node in this process, without HTTP. This file
+/// holds the single-key calls.
 struct LocalConnection: StoreConnection {
     /// One attempt of a call.
     struct Attempt: Sendable {
@@ -21,7 +22,8 @@ struct LocalConnection: StoreConnection {
     private struct Receiver: ResultReceiver {
         let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
 
-        /// The host application owns the value from here on, so its lease can be released.
+        /// Completes the call. The lease on the response's memory is dropped, because the host application owns the
+        /// value from here on.
         func receive(_ executed: OperationResult, lease: MemoryLease?) { completion(.success(executed.outcome)) }
     }
 
@@ -55,7 +57,9 @@ struct LocalConnection: StoreConnection {
         }
     }
 
-    /// - Parameter operation: called for each attempt, because a TTL is measured from the time of the attempt.
+    /// Executes a single operation, with retries.
+    /// - Parameter operation: creates the operation. It is called for each attempt, because a TTL is measured from the
+    ///   time of the attempt.
     private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
         try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let operation = operation()
@@ -98,8 +102,8 @@ struct LocalConnection: StoreConnection {
         return try required(result.version)
     }
 
-    /// Runs a put that keeps the key's expiry. Unlike `Operation.keptExpiry`, this works at every cluster level, as the
-    /// HTTP API does.
+    /// Runs a put that keeps the key's expiry. It uses the same method as the HTTP API, because that works at every
+    /// cluster level, whereas `Operation.keptExpiry` does not.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
             let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {

@@ -7,8 +7,8 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// The host application's interface to its node. It outlives the node's restarts, and each run of the node has its own
-/// listener.
+/// The interface between an embedded node and the application that hosts it. The front end outlives the node's
+/// restarts, whereas each run of the node has a new `LocalListener`.
 final class LocalFrontEnd: NodeHost {
     private struct State {
         var listener: LocalListener?
@@ -32,7 +32,7 @@ final class LocalFrontEnd: NodeHost {
         self.hasNoPredecessor = hasNoPredecessor
     }
 
-    /// `nil` unless the node is serving.
+    /// The listener of the node's current run; `nil` unless the node is serving.
     var listener: LocalListener? { state.locked { $0.listener } }
 
     func listener(for service: KeyService, checks: HostChecks) -> any Service {
@@ -52,6 +52,7 @@ final class LocalFrontEnd: NodeHost {
     /// Makes the readiness check for rollouts fail, which takes the instance out of service. Calls still work.
     func beginStop() { isStopping.store(true, ordering: .relaxed) }
 
+    /// Returns the listener of the node's current run.
     /// - Throws: a retryable error, unless the node is serving.
     func requireListener(isWrite: Bool) throws(StoreError) -> LocalListener {
         if let listener { return listener }

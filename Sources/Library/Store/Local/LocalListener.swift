@@ -5,16 +5,16 @@ import KVSystem
 import ServiceLifecycle
 import Synchronization
 
-/// Admits the host application's calls to one run of a node, as a socket would for a remote client. The listener
-/// enforces each call's deadline even if the node is blocked, and keeps the node from stopping while calls are in
-/// progress.
+/// Accepts the host application's in-process calls, as a listening socket accepts a remote client's. Each run of a node
+/// has its own listener. The listener enforces each call's deadline even if the node is blocked, and keeps the node
+/// from stopping while calls are in progress.
 final class LocalListener: Service {
     /// How often deadlines are checked, and so how far a call can overrun its deadline. One timer for all calls is
     /// cheaper than a timer per call.
     private static let sweepInterval = Duration.milliseconds(100)
 
     private struct Work {
-        /// `nil` for a watch, which is interrupted when the listener closes.
+        /// When the call times out; `nil` for a watch, which is interrupted only when the listener closes.
         let deadline: ContinuousClock.Instant?
         let interrupt: @Sendable () -> Void
     }
@@ -45,8 +45,8 @@ final class LocalListener: Service {
         }
         publish(nil)
         state.locked { $0.isOpen = false }
-        // This wait must not be cancelled, because the node's event loops must outlive the work. Stopping the core ends
-        // all of the work.
+        // Wait for the calls in progress, in a task that cannot be cancelled, because the node's event loops must
+        // outlive them. Stopping the node's core ends all of these calls.
         await Task {
             while state.locked({ !$0.work.isEmpty }) {
                 interrupt { $0.map { $0 <= .now } ?? true }
@@ -59,8 +59,9 @@ final class LocalListener: Service {
         for work in state.locked({ $0.work.values.filter { isDue($0.deadline) } }) { work.interrupt() }
     }
 
-    /// Registers work, and returns the ID that the caller must pass to `end`.
-    /// - Parameter interrupt: may be called repeatedly.
+    /// Registers a call or a watch, and returns the ID that the caller must pass to `end`.
+    /// - Parameter interrupt: called after the deadline, or, without a deadline, when the listener closes. It may be
+    ///   called repeatedly.
     func begin(
         isWrite: Bool, deadline: ContinuousClock.Instant?, interrupt: @escaping @Sendable () -> Void
     ) throws(StoreError) -> UInt64 {
@@ -76,8 +77,10 @@ final class LocalListener: Service {
 
     func end(_ id: UInt64) { state.locked { $0.work[id] = nil } }
 
-    /// Waits until `start` delivers a result, `limit` elapses or the task is cancelled, whichever comes first.
-    /// - Parameter start: unless it throws, it calls its completion once, on any thread.
+    /// Starts a call, and waits until it delivers a result, `limit` elapses or the task is cancelled, whichever comes
+    /// first.
+    /// - Parameter start: starts the call. Unless `start` throws, it must call `completion` exactly once, on any
+    ///   thread.
     func call<Value: Sendable>(
         isWrite: Bool, within limit: Duration,
         _ start: (_ completion: @escaping @Sendable (Result<Value, ServiceError>) -> Void) throws(ServiceError) -> Void

@@ -7,7 +7,8 @@ import KVOperations
 import KVProtocols
 import KVService
 
-// Outcomes pass through the HTTP API's `StatusMapping`, so that both clients report the same kind, code and message.
+// These extensions convert a node's outcomes into the client's results. They use the HTTP API's `StatusMapping`, so
+// that the in-process client and the HTTP client report the same error kind, code and message.
 
 extension StoreError {
     init(_ problem: Problem, isWrite: Bool, version: Version? = nil) {
@@ -26,7 +27,8 @@ extension StoreError {
 
 extension BatchResult {
     /// The result of one operation. An absent key is not an error.
-    /// - Parameter isSingleCall: whether the operation was a single call, whose error also includes the key's version.
+    /// - Parameter isSingleCall: whether the operation was called on its own, not in a batch or a transaction. If so,
+    ///   an error also includes the key's version.
     init(_ outcome: Outcome, of operation: Operation, isSingleCall: Bool = false) {
         do throws(Problem) {
             switch (

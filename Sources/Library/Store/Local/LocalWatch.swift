@@ -42,7 +42,7 @@ private final class WatchQueue: Sendable {
     init() { (reports, continuation) = AsyncThrowingStream.makeStream() }
 
     /// Adds the items, and then waits until there is space for more.
-    /// - Parameter dataBytes: the size of their keys, values and positions.
+    /// - Parameter dataBytes: the total size of the items' keys, values and positions.
     func add(_ items: [WatchItem], dataBytes: Int) async {
         let cost = dataBytes + 256 * items.count
         bytes.add(cost, ordering: .relaxed)
@@ -54,7 +54,7 @@ private final class WatchQueue: Sendable {
     func finish(throwing error: (any Error)? = nil) { continuation.finish(throwing: error) }
 }
 
-/// One stream of a watch. As over HTTP, a reader that falls too far behind gets a reset.
+/// Delivers a watch's items to a reader in this process. As over HTTP, a reader that falls too far behind gets a reset.
 private final class LocalWatch: WatchSource {
     private let queue = WatchQueue()
     private var reports: AsyncThrowingStream<WatchQueue.Report, any Error>.Iterator
