@@ -8,11 +8,12 @@ package final class LuaEngine: ScriptEngine {
     package struct Limits: Sendable {
         /// The limit on elapsed time, which the scripts of one transaction share.
         package var milliseconds: UInt64 = 5_000
-        /// A lower limit for read-only tokens, because their scripts delay the database's writes.
+        /// A lower time limit for clients with read-only tokens, because their scripts delay the database's writes.
         package var readOnlyMilliseconds: UInt64 = 1_000
         /// The memory limit of one script, including its arguments and its reply.
         package var memoryBytes = 64 << 20
-        /// The size above which the interpreter is replaced. Scripts are then compiled again when they are next used.
+        /// The interpreter's memory use above which it is replaced with a new interpreter. Scripts are then compiled
+        /// again when they are next used.
         package var cacheBytes = 8 << 20
 
         package init() {}
@@ -83,7 +84,7 @@ package final class LuaEngine: ScriptEngine {
         return KVLuaBudget(deadline: deadline, memory: limits.memoryBytes)
     }
 
-    /// Returns the values that the sandbox sent, or throws the reason why it was stopped.
+    /// Returns the values that the sandbox sent, or throws an error that explains why the script was stopped.
     private func finish(_ outcome: KVLuaOutcome) throws -> [Reply] {
         let (values, failure) = host.end()
         if outcome == .finished || outcome == .failed { return values }

@@ -2,7 +2,8 @@
 import CLua
 import KVRedisCommands
 
-/// The Swift side of the sandbox's interface: it exchanges values with a script, and serves its requests.
+/// The Swift side of the Lua sandbox's C interface. It exchanges values with a script, and serves the script's
+/// requests.
 final class LuaHost {
     private static let retainedBytes = 4 << 10
 

@@ -1,18 +1,19 @@
 import KVRedisExecutor
 
 /// Tracks which listener Sentinel replies advertise as the master, and the changes that subscribers must be notified
-/// of.
+/// of. The listener learns about the other listeners from its polls of the database's leader.
 ///
-/// Some clients query only once and then rely on `+switch-master`. All listeners must therefore agree on the master, or
-/// no other listener would see the master's failure as a change. Clients drop their connections on each announcement,
-/// so a failed poll alone does not cause an announcement.
+/// Some clients query the master only once and then rely on `+switch-master`. All listeners must therefore agree on the
+/// master. Otherwise, when a client's master failed, the remaining listeners would see no change to announce. Clients
+/// drop their connections on each announcement, so a failed poll alone does not cause an announcement.
 struct AdvertisedMaster {
     struct Switch: Equatable {
         let old: String
         let new: String
     }
 
-    /// How many milliseconds a new leader gets to receive polls from all listeners.
+    /// How many milliseconds to wait before choosing a master that is not on the leader's node. This gives a new leader
+    /// time to receive polls from all listeners.
     private static let settlingMilliseconds: UInt64 = 1_000
 
     private let own: String
@@ -26,8 +27,8 @@ struct AdvertisedMaster {
 
     init(own: String) { self.own = own }
 
-    /// The master's address for a client. Any listener can serve, so during an election this listener returns its own
-    /// address rather than a possibly dead one.
+    /// Returns the master's address for a reply to a client. Any listener can serve requests, so during an election
+    /// this listener returns its own address rather than the address of a listener that may be down.
     mutating func name() -> String {
         if isConfirmed, let agreedAddress { return agreedAddress }
         hasAdvertisedItself = true
@@ -46,8 +47,8 @@ struct AdvertisedMaster {
         return named.compactMap { $0 }.first { $0 != new }.map { Switch(old: $0, new: new) }
     }
 
-    /// Chooses the master. The listener at the leader is preferred, because it saves a round trip. If there is none,
-    /// all listeners choose the lowest address.
+    /// Chooses the master. The listener on the leader's node is preferred, because it saves a round trip. If there is
+    /// no such listener, all listeners choose the lowest address.
     private mutating func choose(from listeners: [ListenerAddress], now: UInt64) -> String? {
         let atLeader: String? = listeners.filter(\.isAtLeader).map(\.address).min()
         noLeaderListenerSince = listeners.isEmpty || atLeader != nil ? nil : noLeaderListenerSince ?? now

@@ -8,8 +8,8 @@ struct ClientLabels {
     var library: Bytes?
     var libraryVersion: Bytes?
 
-    /// Validates a label, because CLIENT LIST separates fields by spaces and clients by lines. An empty label returns
-    /// `nil`, which removes the previous label.
+    /// Validates and returns a label. Only printable ASCII without spaces is allowed, because CLIENT LIST separates
+    /// fields by spaces and clients by lines. Returns `nil` for an empty label, which removes the previous label.
     static func checked(_ label: Bytes, _ subject: String) throws -> Bytes? {
         guard label.allSatisfy({ (0x21...0x7E).contains($0) }) else {
             throw CommandError("\(subject) cannot contain spaces, newlines or special characters.")
@@ -21,7 +21,7 @@ struct ClientLabels {
     }
 }
 
-/// CLIENT, which sees the connections of this listener only.
+/// Implements the CLIENT command, which sees only the connections of this listener.
 enum ClientCommand {
     static func run(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Reply {
         switch (arguments[1].keyword, arguments.count) {
@@ -90,9 +90,9 @@ enum ClientCommand {
         return list(filter.select(ids: ids, at: listener, for: session), listener)
     }
 
-    /// Formats the lines of CLIENT LIST. They have all of Redis 7.0's fields, because clients parse them all. The
-    /// fields of the fixed reply buffer (`rbs`, `rbp`, `obl`) are 0, because there is none. SwiftNIO does not expose
-    /// the file descriptor, so `fd` is -1, which is Redis's value for none.
+    /// Formats the lines of CLIENT LIST. Each line has all of Redis 7.0's fields, because clients parse them all. The
+    /// fields of Redis's fixed reply buffer (`rbs`, `rbp`, `obl`) are 0, because this server has no such buffer.
+    /// SwiftNIO does not expose the file descriptor, so `fd` is -1, as Redis reports for a client without a socket.
     private static func list(_ clients: [ClientFilter.Client], _ listener: Listener) -> Reply {
         let now: UInt64 = listener.now
         let lines = clients.map { connection, session -> String in

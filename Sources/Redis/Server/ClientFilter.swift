@@ -1,7 +1,7 @@
 import KVRedisCommands
 
-/// Selects the connections that CLIENT LIST shows and CLIENT KILL closes. A read-only token gets only its own
-/// connections.
+/// Selects the connections that CLIENT LIST shows and CLIENT KILL closes. A caller with a read-only token can select
+/// only the connections that use the same token.
 struct ClientFilter {
     typealias Client = (connection: Connection, session: Session)
 

@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// COMMAND, served from the command table.
+/// Implements the Redis command named COMMAND, from the command table.
 enum CommandInfo {
     static func run(_ arguments: [Bytes]) throws -> Reply {
         let all = CommandTable.groups.flatMap(\.commands)

@@ -2,8 +2,8 @@ import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
 
-/// CONFIG GET and CONFIG SET. The listener handles its own settings, and forwards requests for the database's setting
-/// to the leader.
+/// Implements CONFIG GET and CONFIG SET. The listener handles its own settings. `notify-keyspace-events` is a setting
+/// of the database, so requests for it are forwarded to the leader.
 enum ConfigCommand {
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
         // Older leaders do not support `notify-keyspace-events`, which is then always empty.
@@ -44,7 +44,7 @@ enum ConfigCommand {
     }
 
     /// Applies the listener's settings if all values are valid. The settings last until the node restarts.
-    /// - Returns: the new value of the database's setting, if there is one.
+    /// - Returns: the new value of `notify-keyspace-events`, if the command sets it.
     private static func set(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws -> Bytes? {
         var (rest, threshold, length) = (settings, listener.slowLog.threshold, listener.slowLog.maximumLength)
         var classes: Bytes?

@@ -2,14 +2,15 @@ import KVRedisCommands
 import KVRedisExecutor
 import NIOCore
 
-/// One client's socket: parsing, output and the limits of both.
+/// The channel handler for one client's connection. It parses commands, passes them to a `Pipeline`, writes the
+/// replies, and enforces the limits on input and output.
 final class Connection: ChannelDuplexHandler, Subscriber {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// How many milliseconds after its last input a half-close means that the client has stopped waiting. A client that
-    /// closes only its sending side does so right after its commands.
+    /// If a half-close arrives at least this many milliseconds after the last input, the client has stopped waiting for
+    /// replies. A client that still wants its replies closes its sending side right after its commands.
     private static let halfCloseDelay: UInt64 = 500
 
     private(set) var address = ""
@@ -23,7 +24,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var parser = RequestParser()
     /// The output that has not been passed to the channel.
     private var backlog = OutputQueue()
-    /// The backlog plus the bytes that the channel holds.
+    /// The size of `backlog` plus the bytes that the channel has not yet written to the socket.
     private var unsentBytes = 0
     private var progressAt: UInt64 = 0
     /// Whether the parser needs more input.
@@ -32,10 +33,12 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var hasInputEnded = false
     private var isEnding = false
     private(set) var inputAt: UInt64 = 0
-    /// Detects the end of the client's current pipeline. Set after a failure and during a shutdown, which must both
-    /// apply to whole pipelines.
+    /// Detects the end of the client's current pipeline. It is set after a request has failed and during a shutdown,
+    /// because both take effect at the boundaries of pipelines: a failure rejects the rest of the pipeline, and a
+    /// shutdown lets it finish.
     private var pipelineEnd: PipelineEndDetector?
-    /// A (P)SUBSCRIBE that waits for the subscription backlog to shrink. Parsing pauses behind it.
+    /// A (P)SUBSCRIBE that is delayed until the executor has received more of the earlier subscription changes. No
+    /// further command is parsed until it has been handled.
     private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
 
     init(_ listener: Listener) { self.listener = listener }
@@ -96,7 +99,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         advance()
     }
 
-    /// Connection resets and failed handshakes are left to the client to report.
+    /// Closes the connection without logging the error. Connection resets and failed handshakes are left to the client
+    /// to report.
     func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
 
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
@@ -148,7 +152,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     // MARK: Progress
 
-    /// Parses, runs and replies to as many commands as the limits allow.
+    /// Parses and runs as many commands as the limits allow, and sends their replies.
     func advance() {
         guard let pipeline, let session else { return }
         // The client has closed its side, so it would not receive a popped element.

@@ -2,14 +2,15 @@ import KVLimits
 import KVRedisCommands
 import KVSecurity
 
-/// A connection's token. It must cover all records of the database, because commands and scripts can name any key.
+/// A connection's authentication state: its token and the token's permissions. The token must cover all records of the
+/// database, because commands and scripts can name any key.
 struct Credentials {
     private let access: AccessControl?
     private let prefix: Bytes
     private let readers: ConnectionLimit
     private var authorization: String?
-    /// The connection's share of its token's connection limit, if the last token was read-only. The connection counts
-    /// towards that limit even after RESET.
+    /// The connection's slot in the connection limit for read-only tokens, if it last authenticated with such a token.
+    /// The connection counts towards that limit even after RESET.
     private var permit: ConnectionLimit.Permit?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
@@ -29,6 +30,7 @@ struct Credentials {
         return !access.isStillValid(authorization: authorization, grant)
     }
 
+    /// Authenticates the connection, or throws the error reply.
     /// - Parameter arguments: the token, optionally after a user name. The user name is ignored, because a token
     ///   contains its own name.
     mutating func authenticate(_ arguments: ArraySlice<Bytes>) throws {

@@ -44,7 +44,7 @@ struct FlushAudit {
         return isApplied(response) ? flushes(of: request) : []
     }
 
-    /// The number of each database that the request flushes, or `nil` for FLUSHALL.
+    /// Returns one element for each flush in the request: the database number for FLUSHDB, or `nil` for FLUSHALL.
     private static func flushes(of request: Request) -> [Int?] {
         var (number, flushed): (Int, [Int?]) = (request.database, [])
         for call in calls(of: request) {
@@ -66,8 +66,8 @@ struct FlushAudit {
         }
     }
 
-    /// Whether the call is a valid FLUSHALL or FLUSHDB. It checks the syntax, because the reply to a transaction is not
-    /// parsed.
+    /// Whether the call is a valid FLUSHALL or FLUSHDB. The syntax is checked here, because the audit does not parse a
+    /// transaction's reply to see which of its commands failed.
     private static func isFlush(_ call: Request.Call) -> Bool {
         guard call.command.keys == .none, call.command.name == "flushall" || call.command.name == "flushdb" else {
             return false

@@ -3,7 +3,7 @@ import KVRedisExecutor
 import KVSystem
 import Synchronization
 
-/// INFO. It omits the fields of Redis for which there is no real value.
+/// Implements the INFO command. It omits the Redis fields for which this server has no meaningful value.
 struct InfoCommand {
     private typealias Fields = [(name: String, value: any CustomStringConvertible)]
 
@@ -29,8 +29,8 @@ struct InfoCommand {
         isSentinel = session.activity.isSentinelClient
     }
 
-    /// The action that replies to INFO. Health checks use INFO too, so it does not wait for key counts while there is
-    /// no leader.
+    /// Returns the action that replies to INFO. Health checks use INFO too, so the action does not wait for key counts
+    /// while there is no leader.
     func action(version: ProtocolVersion) -> Action {
         guard sections.contains(.keyspace) else { return .reply(reply().encoded(as: version)) }
         return .deferred { finish in
@@ -39,7 +39,7 @@ struct InfoCommand {
         }
     }
 
-    /// The reply with the key counts that are already known, without waiting for a new count.
+    /// Returns the reply with the cached key counts, without waiting for a new count.
     func replyNow() -> Reply {
         if sections.contains(.keyspace), !listener.isCutOff { listener.client.census.refresh() }
         return reply()
@@ -123,7 +123,7 @@ struct InfoCommand {
         ]
     }
 
-    /// Formats a number with its last `places` digits after the decimal point.
+    /// Formats a fixed-point number: 1234 with 2 `places` gives `12.34`.
     private static func decimal(_ number: Int, places: Int) -> String {
         let digits: String = String(repeating: "0", count: max(places + 1 - String(number).count, 0)) + String(number)
         return "\(digits.dropLast(places)).\(digits.suffix(places))"

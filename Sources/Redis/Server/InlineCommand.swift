@@ -2,7 +2,8 @@ import KVRedisCommands
 
 /// A command typed on one line, with words separated by spaces.
 enum InlineCommand {
-    /// Splits a line into arguments. Returns `nil` if a quote is not closed, or is not followed by a space.
+    /// Splits a line into arguments. Returns `nil` if a quote is not closed, or if a closing quote is followed by
+    /// anything but whitespace.
     static func split(_ line: ArraySlice<UInt8>) -> [Bytes]? {
         var (rest, arguments) = (line.drop(while: isSpace), [Bytes]())
         while !rest.isEmpty {

@@ -9,7 +9,7 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The state that the connections of one port share. Confined to its event loop.
+/// The state that the Redis connections of one port share. Use it only on its event loop.
 final class Listener: ClientHost {
     private static let sweepMilliseconds: Int64 = 500
     /// How many milliseconds a shutdown waits for the pipelines in progress.
@@ -32,7 +32,8 @@ final class Listener: ClientHost {
     private(set) lazy var client = DatabaseClient(host: self, settings: settings.forClient(sender: sender))
     private(set) var connections: [Int: Connection] = [:]
     private(set) var isStopping = false
-    /// Whether missing links keep this node from serving the database, so that clients should use another listener.
+    /// Whether this node cannot reach a quorum of the database's replicas because links to its peers are down. Clients
+    /// should then use another listener.
     private(set) var isCutOff = false
 
     private let node: any ApplicationGateway
@@ -42,7 +43,7 @@ final class Listener: ClientHost {
     private let clock: () -> UInt64
     private var isCheckingLinks = false
     private var lastID = 0
-    /// The ID up to which all connections have authenticated or closed.
+    /// All connections with an ID up to and including this value have authenticated or closed.
     private var checkedID = 0
     private var bufferBytes = 0
     private var isAdvanceQueued = false
@@ -79,7 +80,8 @@ final class Listener: ClientHost {
         sweep()
     }
 
-    /// Starts no further pipeline, and closes each connection once its commands have received their replies.
+    /// Starts a graceful shutdown. No further pipeline starts, and each connection closes once its commands have
+    /// received their replies.
     func stop() -> EventLoopFuture<Void> {
         isStopping = true
         for connection in connections.values { connection.beginShutdown() }
@@ -124,7 +126,7 @@ final class Listener: ClientHost {
     }
 
     /// Closes the oldest connection that has not authenticated in time, so that such connections cannot lock out
-    /// legitimate clients. Returns whether it closed one.
+    /// legitimate clients. Returns whether a connection was closed.
     private func closeOldestUnauthenticated() -> Bool {
         let time = now
         while access != nil, checkedID < lastID {
@@ -147,7 +149,8 @@ final class Listener: ClientHost {
         bufferBytes += bytes
         metrics.bufferBytes.count(bytes)
         guard bytes > 0, bufferBytes > settings.bufferBytes else { return }
-        // Many small buffers of clients that cannot write must not get a writer's connection closed.
+        // If read-only and unauthenticated clients use more than a quarter of the limit, close one of their
+        // connections. Otherwise, their many small buffers could cause a writer's connection to be closed.
         let readers = connections.values.filter {
             $0.session?.readOnlyToken != nil || $0.session?.hasAuthenticated == false
         }
@@ -162,7 +165,7 @@ final class Listener: ClientHost {
         connection.close()
     }
 
-    /// Counts commands for the console, INFO and SLOWLOG.
+    /// Records completed requests in the statistics for the web console, INFO and SLOWLOG.
     /// - Parameter startedAt: in microseconds.
     func note(_ completion: Completion, requests: [Request], from session: Session, startedAt: UInt64) {
         // The time that a command spends blocked is not latency.
@@ -211,8 +214,8 @@ final class Listener: ClientHost {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepMilliseconds)) { [self] in sweep() }
     }
 
-    /// Updates `isCutOff` from the node's links. Failed polls alone prove nothing: they also occur in an election, and
-    /// behind a large message on a slow link.
+    /// Updates `isCutOff`. While polls of the leader fail, it checks the node's links to its peers. Failed polls alone
+    /// prove nothing: they also occur in an election, and behind a large message on a slow link.
     private func checkLinks() {
         guard client.listeners.isEmpty else { return note(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }
@@ -234,13 +237,14 @@ final class Listener: ClientHost {
                 metadata: ["database": "\(settings.database)"])
         }
         guard isCutOff else { return }
-        // These clients would wait without an error. A closed connection makes them look for another listener.
+        // Blocked clients and subscribers would keep waiting without an error. Closing their connections makes them
+        // look for another listener.
         for connection in connections.values where connection.isBlocked || connection.session?.topics.count ?? 0 > 0 {
             connection.close()
         }
     }
 
-    /// Reports the number of followers that have a write when it is acknowledged.
+    /// Calls `completion` with the number of followers that have a write when it is acknowledged.
     func acknowledgingFollowers(_ completion: @escaping (Int) -> Void) {
         loop.makeFutureWithTask { [node, root = layout.root] in await node.replication(at: root)?.writeQuorum }
             .assumeIsolated().whenSuccess { completion(($0 ?? 1) - 1) }

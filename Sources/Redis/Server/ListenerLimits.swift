@@ -2,7 +2,7 @@ import KVRedisExecutor
 
 /// The fixed limits of a Redis listener. Sizes are in bytes and times in milliseconds.
 package enum ListenerLimits {
-    // Exceeding one of these is a protocol error, which closes the connection.
+    // Exceeding a limit in this group is a protocol error, which closes the connection.
     package static let requestBytes = 144 << 20
     package static let argumentBytes: Int = 32 << 20
     package static let arguments = 1 << 20
@@ -10,7 +10,7 @@ package enum ListenerLimits {
     package static let unauthenticatedArguments = 10
     package static let unauthenticatedArgumentBytes = 16 << 10
 
-    // Exceeding one of these aborts the transaction.
+    // Exceeding a limit in this group aborts the client's MULTI transaction.
     package static let queuedCommands = 300_000
     package static let queuedBytes = 144 << 20
     package static let watchedKeys = 10_000
@@ -22,9 +22,9 @@ package enum ListenerLimits {
     package static let stalledOutputTimeout: UInt64 = 60_000
     package static let authenticationTimeout: UInt64 = 30_000
 
-    /// The limit on the work that closed connections may leave behind for the leader. It applies to a listener's
-    /// writes, where any excess is discarded, and to each quota's subscription changes, where an excess makes new
-    /// subscriptions wait.
+    /// The limit on the size of the queued work that closed connections leave behind. It applies separately to:
+    /// - a listener's writes. Writes above the limit are discarded.
+    /// - the subscription changes of each `SubscriptionQuota`. Above the limit, new subscriptions wait.
     static let abandonedBytes: Int = 32 << 20
     /// How many milliseconds a subscription waits because of `abandonedBytes` before it is rejected.
     static let subscriptionTimeout: UInt64 = 30_000
@@ -42,7 +42,7 @@ package struct ListenerSettings: Sendable {
     package let address: String
     package let database: String
     package let timeoutMilliseconds: UInt64
-    /// The maximum value length, which can rise with the cluster level.
+    /// The maximum value length, which can rise with the cluster version.
     package var valueBytes: Int { valueLimit() }
     private let valueLimit: @Sendable () -> Int
     /// The limit on the total connections of all listeners that share a `ListenerMetrics`.

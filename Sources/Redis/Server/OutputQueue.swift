@@ -1,6 +1,7 @@
 package import KVRedisCommands
 
-/// Replies in the order in which they are sent. Small replies are joined, but a large reply is never copied as a whole.
+/// A queue of encoded replies, in the order in which they are sent. Small replies are concatenated, but a large reply
+/// is never copied as a whole.
 package struct OutputQueue {
     /// The maximum size of one write to the socket, so that a slow reader's progress is visible.
     package static let pieceBytes: Int = 256 << 10
@@ -8,7 +9,7 @@ package struct OutputQueue {
     private var chunks: ArraySlice<Bytes> = []
     /// The number of bytes already taken from the first chunk.
     private var offset: Int = 0
-    /// The output after the chunks. Most connections never need more than this buffer.
+    /// The output that follows `chunks`. Most connections never need more than this buffer.
     private var tail: Bytes = []
     package private(set) var count: Int = 0
 
@@ -25,13 +26,14 @@ package struct OutputQueue {
         }
     }
 
+    /// Appends all output of another queue.
     /// - Parameter other: a queue on which `takePiece` has not been called.
     package mutating func append(_ other: OutputQueue) {
         for chunk in other.chunks { append(chunk) }
         append(other.tail)
     }
 
-    /// Removes up to `pieceBytes`; `nil` if the queue is empty.
+    /// Removes and returns up to `pieceBytes` bytes. Returns `nil` if the queue is empty.
     package mutating func takePiece() -> ArraySlice<UInt8>? {
         guard count > 0 else { return nil }
         if chunks.isEmpty {
@@ -44,7 +46,7 @@ package struct OutputQueue {
         let piece = chunks[chunks.startIndex][offset...].prefix(Self.pieceBytes)
         (offset, count) = (offset + piece.count, count - piece.count)
         if offset == chunks[chunks.startIndex].count {
-            // A slice keeps removed elements alive.
+            // Free the chunk explicitly, because an `ArraySlice` keeps removed elements alive.
             chunks[chunks.startIndex] = []
             chunks.removeFirst()
             offset = 0

@@ -2,15 +2,15 @@ import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
 
-/// The work that a command causes.
+/// What a `Pipeline` must do for one command.
 enum Action {
-    /// An encoded reply.
+    /// Sends an encoded reply.
     case reply(Bytes)
     case request(Request)
-    /// Work that starts when the earlier commands have their replies, and reports an encoded reply.
+    /// Runs a closure once the earlier commands have their replies. The closure passes an encoded reply to `finish`.
     case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
-    /// A subscription change. It starts when the earlier requests have their replies, without waiting for earlier
-    /// announcements.
+    /// Reports a subscription change to the executor. The report starts when the earlier requests have their replies,
+    /// without waiting for earlier reports.
     case announcement(Announcement)
 }
 
@@ -30,10 +30,11 @@ final class Pipeline {
     private var interruption: CommandError?
     private(set) var isWaiting = false
     private(set) var isBlocked = false
-    /// The number of actions up to the last request whose result later commands depend on.
+    /// The number of queued actions up to and including the last request whose result later commands depend on. No
+    /// further command is parsed until this is 0.
     private var barrier = 0
     private var announcementCount = 0
-    /// Whether a request may have taken effect since the connection was last idle.
+    /// Whether a write may have taken effect since the connection was last idle.
     private var hasApplied = false
     /// The encoded error for the rest of a failed pipeline. After a failure, the requests that the client sent without
     /// waiting for that reply fail too.
@@ -79,12 +80,12 @@ final class Pipeline {
 
     func takeOutput() -> OutputQueue { exchange(&output, with: OutputQueue()) }
 
-    /// Whether a request has failed since the last call.
+    /// Returns whether a request has failed since the last call of this method.
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
 
     /// Detaches the pipeline from its closed connection. Submitted writes still run, as they do when a Redis client
-    /// disconnects without reading. They no longer count towards the connections' buffers, so they have their own
-    /// limit: clients could otherwise reconnect and queue more.
+    /// disconnects without reading. These writes no longer count towards the connections' buffers, so they have a
+    /// separate limit. Without that limit, clients could reconnect and queue more writes.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
         for case .announcement(let announcement) in actions { announcement.detach(with: listener.client) }
@@ -109,6 +110,7 @@ final class Pipeline {
         return true
     }
 
+    /// Runs the queued actions in order until an action has to wait.
     /// - Parameter isInputDrained: whether the client's pipeline has ended, and all its commands have been added.
     func advance(maySubmit: Bool, isInputDrained: Bool) {
         while !isWaiting, let first = actions.first {
@@ -143,8 +145,8 @@ final class Pipeline {
         if actions.isEmpty, isInputDrained { (hasApplied, rejection) = (false, nil) }
     }
 
-    /// Starts the announcements that precede the next request. Later announcements must wait, because a PUBLISH of this
-    /// connection must not see a subscription that follows it.
+    /// Starts the subscription reports that precede the next request. Later reports must wait, because a PUBLISH must
+    /// not see a subscription that the same connection makes after the PUBLISH.
     private func startAnnouncements() {
         for action in actions {
             if case .request = action { return }
@@ -168,7 +170,7 @@ final class Pipeline {
         (isWaiting, isBlocked) = (true, requests[0].isBlocking)
         isSubmissionRead = !requests.contains(where: \.mayWrite)
         let startedAt = listener.microseconds
-        // Capture these now, because the connection may have closed when the result arrives.
+        // Capture the token name and address now, because the connection may have closed when the result arrives.
         let auditIdentity: (token: String?, address: String)? =
             !isSubmissionRead && requests.contains(where: FlushAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
@@ -226,7 +228,7 @@ final class Pipeline {
         guard !isAbandoned else { return }
         output.append(reply)
         actionBytes -= Self.bytes(of: actions[actions.startIndex])
-        // A slice keeps removed elements alive.
+        // Free the action explicitly, because an `ArraySlice` keeps removed elements alive.
         actions[actions.startIndex] = .reply([])
         actions.removeFirst()
         barrier = max(barrier - 1, 0)

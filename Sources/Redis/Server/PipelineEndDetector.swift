@@ -1,8 +1,10 @@
 /// Finds the end of the pipeline that a client is sending. The protocol does not mark the end, and an empty socket may
-/// only mean that the rest is still in flight. So the connection holds back its replies and waits for silence: any
-/// input that arrives until then was sent without knowledge of those replies.
+/// only mean that the rest is still in flight. The connection therefore holds back its replies and waits for a pause in
+/// the input. The client sent any input before that pause without having seen those replies, so this input belongs to
+/// the same pipeline.
 ///
-/// It counts ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent client.
+/// The detector counts timer ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent
+/// client.
 struct PipelineEndDetector {
     enum Status {
         case pending
@@ -13,8 +15,8 @@ struct PipelineEndDetector {
 
     static let tickMilliseconds: Int64 = 10
     private static let silentTicks = 5
-    /// The number of consecutive ticks with little input that also ends a pipeline. A client that multiplexes may never
-    /// be silent, but unlike a long pipeline, it sends only a few whole commands at a time.
+    /// The number of consecutive ticks with little input after which the pipeline also counts as ended. A client that
+    /// multiplexes may never be silent, but unlike a long pipeline, it sends only a few complete commands at a time.
     private static let sparseTicks = 25
     private static let sparseBytes = 4 << 10
     /// The limits on holding back replies, because a client may need replies before it can send the rest.
@@ -31,7 +33,8 @@ struct PipelineEndDetector {
 
     mutating func noteInput(bytes: Int) { receivedBytes += bytes }
 
-    /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a whole command.
+    /// Processes one timer tick, and returns whether the pipeline has ended.
+    /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a complete command.
     mutating func tick(isBetweenCommands: Bool) -> Status {
         ticks += 1
         silentCount = isBetweenCommands && receivedBytes == 0 ? silentCount + 1 : 0

@@ -1,7 +1,7 @@
 package import KVRedisCommands
 
-/// Splits a byte stream into commands: arrays of bulk strings, or inline commands. Time and memory are linear in the
-/// bytes received, whatever lengths the headers declare.
+/// Splits a byte stream into commands: arrays of bulk strings, or inline commands. Parsing time and memory use are
+/// linear in the bytes received, whatever lengths the headers declare.
 package struct RequestParser {
     /// A protocol error. The stream cannot be resynchronized, so the connection closes after this error.
     package struct Violation: Error, Hashable {
@@ -33,7 +33,7 @@ package struct RequestParser {
         buffer.append(contentsOf: bytes)
     }
 
-    /// The next complete command, which is never empty.
+    /// Returns the next command's arguments, which are never empty, or `nil` if more input is needed.
     package mutating func next() throws(Violation) -> [Bytes]? {
         defer {
             if offset == buffer.count {
@@ -103,7 +103,8 @@ package struct RequestParser {
         return length
     }
 
-    /// Consumes a line, and returns its range without the line break.
+    /// Consumes a line, and returns its range without the line break, or `nil` if the line is incomplete. Throws a
+    /// protocol error with `reason` if the line is too long.
     private mutating func line(or reason: @autoclosure () -> String) throws(Violation) -> Range<Int>? {
         let limit = min(buffer.count, offset + ListenerLimits.inlineBytes)
         var end = offset + searchedBytes

@@ -1,7 +1,7 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// The Sentinel queries by which clients find a live listener. The master's name is the database name.
+/// Implements the SENTINEL queries with which clients find a live listener. The master's name is the database name.
 enum SentinelCommand {
     static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
         let (own, name) = (listener.settings.address, listener.settings.database)
@@ -44,7 +44,7 @@ enum SentinelCommand {
             (["name", name, "ip", host, "port", port, "flags", flags] + more.flatMap { [$0, $1] }).map(Reply.text))
     }
 
-    /// Splits `host:port`. It removes the brackets of an IPv6 address, because clients expect none.
+    /// Splits `host:port`. It removes the brackets around an IPv6 address, because clients expect a bare address.
     private static func split(_ address: String) -> (host: String, port: String) {
         guard let colon = address.lastIndex(of: ":") else { return (address, "") }
         return (address[..<colon].filter { $0 != "[" && $0 != "]" }, String(address[address.index(after: colon)...]))

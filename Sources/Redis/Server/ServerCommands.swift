@@ -3,9 +3,10 @@ import KVRedisCommands
 import KVRedisExecutor
 import KVSystem
 
-/// ROLE and WAIT, with the fields that clients check.
+/// Implements ROLE and WAIT, and provides the server details that clients check.
 enum ServerCommands {
-    /// The reported Redis version. Clients choose their commands by it, and some reject versions before 7.
+    /// The Redis version that the server reports. Clients use it to decide which commands to send, and some clients
+    /// reject versions before 7.
     static let redisVersion = "7.2.4"
 
     /// The `run_id`: 40 hexadecimal digits, different for each listener and start.
@@ -13,22 +14,22 @@ enum ServerCommands {
         String(SHA256.hexadecimal(Array(String(listener.sender).utf8)).prefix(40))
     }
 
-    /// The reply to ROLE. A listener that is cut off looks like a replica without a master, which no health check or
-    /// client accepts.
+    /// The reply to ROLE. A listener that cannot reach a quorum presents itself as a replica without a master, which no
+    /// health check or client accepts.
     static func role(_ listener: Listener) -> Reply {
         guard listener.isCutOff else { return .array([.text("master"), .integer(0), .array([])]) }
         return .array([.text("slave"), .text(""), .integer(0), .text("connect"), .integer(-1)])
     }
 
-    /// Throws if the listener is cut off, which makes PING fail.
+    /// Throws if the listener cannot reach a quorum. This makes PING fail.
     static func requireQuorum(_ listener: Listener) throws(CommandError) {
         guard listener.isCutOff else { return }
         throw CommandError(
             code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")
     }
 
-    /// WAIT and WAITAOF. Every acknowledged write is already durable on a write quorum, so there is nothing to wait
-    /// for.
+    /// Implements WAIT and WAITAOF. Every acknowledged write is already durable on a write quorum, so there is nothing
+    /// to wait for.
     static func wait(_ arguments: [Bytes], _ listener: Listener, version: ProtocolVersion) throws -> Action {
         guard try arguments[1...].map({ try $0.integer() }).last ?? 0 >= 0 else {
             throw CommandError("timeout is negative")

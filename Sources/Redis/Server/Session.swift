@@ -3,7 +3,9 @@ import KVRedisCommands
 import KVRedisExecutor
 import KVSecurity
 
-/// The state that a client's commands change. It advances as commands are parsed, ahead of their results.
+/// The state of one Redis connection that its commands change, such as the selected database and the open transaction.
+/// The session turns each command into an `Action` as soon as the command is parsed, so its state can be ahead of the
+/// replies.
 final class Session {
     /// The mode that CLIENT REPLY sets.
     enum ReplyMode: String {
@@ -51,7 +53,8 @@ final class Session {
         credentials.end()
     }
 
-    /// Whether this is a (P)SUBSCRIBE that the subscription backlog would reject now. Clients do not retry that error.
+    /// Whether the command is a (P)SUBSCRIBE that would be rejected now, because too many subscription changes have not
+    /// reached the leader yet. The connection delays such a command, because clients do not retry after that error.
     func mustWait(_ arguments: [Bytes]) -> Bool {
         // Checking the length first avoids the string comparison for most commands.
         guard 9...10 ~= arguments[0].count, ["subscribe", "psubscribe"].contains(arguments[0].keyword) else {
@@ -69,7 +72,7 @@ final class Session {
         case .request(var request):
             request.isSilent = true
             return .request(request)
-        // Confirmations of subscriptions are pushes, which stay on.
+        // Subscription confirmations are push messages, which CLIENT REPLY does not turn off.
         case .announcement: return action
         case .reply, .deferred: return .reply([])
         }
@@ -138,7 +141,8 @@ final class Session {
 
     private func reject(_ arguments: [Bytes], _ error: CommandError) -> Action {
         let name = arguments[0].keyword
-        // A web page can make a browser post commands to this port.
+        // These are lines of an HTTP request. Close the connection, because a web page can make a browser post commands
+        // to this port.
         if name == "post" || name == "host:" { hasQuit = true }
         guard transaction.isOpen else { return reply(error.reply) }
         guard name == "exec" else {
@@ -183,7 +187,7 @@ final class Session {
     }
 
     private func run(_ call: Request.Call) throws -> Action {
-        // Only data commands have keys, and they are most of the traffic.
+        // Fast path for commands with keys, which are always data commands and are most of the traffic.
         if call.command.keys != .none, call.command.handler != nil { return request(.call(call)) }
         let (name, arguments) = (call.command.name, call.arguments)
         switch name {
@@ -212,7 +216,7 @@ final class Session {
         return reply(.ok)
     }
 
-    /// Runs a command that has no handler and is also allowed in a transaction.
+    /// Runs a command that the listener handles itself and that is also allowed in a transaction.
     private func respond(_ call: Request.Call) throws -> Reply {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)

@@ -18,8 +18,9 @@ struct SessionActivity {
     private var hasListedMasters: Bool = false
     private var hasUsedDatabase: Bool = false
 
-    /// Whether INFO reports `redis_mode:sentinel`. StackExchange.Redis requires that mode from a Sentinel and must not
-    /// get it from a master, but here both have the same port.
+    /// Whether the client treats this listener as a Sentinel, so that INFO reports `redis_mode:sentinel`.
+    /// StackExchange.Redis requires that mode from a Sentinel and must not get it from a master, but a listener serves
+    /// both roles on the same port.
     var isSentinelClient: Bool { hasListedMasters && !hasUsedDatabase }
 
     /// The name of the last command, such as `get` or `client|list`.

@@ -32,8 +32,8 @@ struct SlowLog {
         didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
     }
     private var entries: ArraySlice<Entry> = []
-    /// The entries of read-only tokens. They are kept separately, so that they cannot displace the entries of other
-    /// clients.
+    /// The entries of clients with read-only tokens. They are kept separately, so that they cannot displace the entries
+    /// of other clients.
     private var readOnlyEntries: ArraySlice<Entry> = []
     private var nextID: Int = 0
 

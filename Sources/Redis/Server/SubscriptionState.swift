@@ -1,7 +1,7 @@
 import KVRedisCommands
 import KVRedisExecutor
 
-/// The channels and patterns of one connection.
+/// The topics (channels and patterns) to which one connection is subscribed.
 struct SubscriptionState {
     private static let backlogged: CommandError = CommandError(
         "more than \(ListenerLimits.abandonedBytes) bytes of subscription changes are waiting for the leader; retry later"
@@ -9,8 +9,8 @@ struct SubscriptionState {
 
     private let client: DatabaseClient
     private unowned let subscriber: Connection
-    /// The subscribed topics. Each topic remembers its quota, because a client can change its token while it is
-    /// subscribed.
+    /// The subscribed topics, each with its position in the order of subscription and the quota that it was charged to.
+    /// The quota is stored because a client can change its token while it is subscribed.
     private var topics: [Topic: (sequence: Int, quota: SubscriptionQuota)] = [:]
     private var sequence = 0
     private(set) var bytes = 0
@@ -23,7 +23,7 @@ struct SubscriptionState {
 
     var count: Int { topics.count }
 
-    /// Whether so many changes wait for the leader that no topics may be added.
+    /// Whether so many subscription changes have not reached the leader yet that no topics may be added.
     func isBacklogged(readOnlyToken: String?) -> Bool {
         let quota: SubscriptionQuota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         return quota.abandonedBytes + client.backlogBytes > ListenerLimits.abandonedBytes

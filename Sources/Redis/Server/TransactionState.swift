@@ -40,7 +40,8 @@ struct TransactionState {
         calls.append(call)
     }
 
-    /// The keys that are not watched yet. Watching a key again must not hide an earlier change to it.
+    /// Returns the keys that are not watched yet, because watching a key again must not hide an earlier change to it.
+    /// If these keys would exceed the limits, marks the WATCH as failed and throws.
     mutating func unwatched(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
         var seen: Set<Bytes> = []
         let new = keys.filter { !watched.contains(WatchedKey(database: database, key: $0)) && seen.insert($0).inserted }

@@ -11,7 +11,7 @@ struct PartitionDownload {
     let temporaryDirectory: String
     let retry: Retry
     /// Whether to print a message when a scan restarts. Restarts are routine during a restore, because raising the
-    /// versions causes elections.
+    /// target's key versions (see `RestoreFloor`) causes elections.
     var reportsRestarts = true
 
     /// Downloads one partition.

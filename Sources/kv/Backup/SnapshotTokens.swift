@@ -4,7 +4,8 @@ import KVSecurity
 
 /// Copies a cluster's token hashes and revocations to and from a snapshot.
 ///
-/// Keys can be saved and restored while the controller is down, so a failure to copy the tokens never blocks the keys.
+/// Keys can be saved and restored while the controller is down, so a failure to copy the tokens never prevents saving
+/// or restoring the keys.
 struct SnapshotTokens {
     /// How a restore treats the snapshot's tokens.
     enum Plan {

@@ -32,8 +32,8 @@ enum CertificateDates {
             + "server"
     }
 
-    /// Fetches the server's certificate. Aborts the handshake as soon as the certificate arrives, so nothing is sent to
-    /// a server that is not trusted.
+    /// Fetches the server's certificate. It aborts the handshake as soon as the certificate arrives, so no request is
+    /// sent to a server that is not trusted.
     private static func certificate(at url: String) async throws -> NIOSSLCertificate? {
         guard let parts = URLComponents(string: url), let name = parts.host else { return nil }
         let host: String = name.trimming(where: "[]".contains)

@@ -5,7 +5,7 @@ import KVClient
 import KVProtocols
 import KVServer
 
-/// The cluster's endpoints, and the timeout.
+/// The command-line options that select the cluster's endpoints and the request timeout.
 struct TargetOptions: ParsableArguments {
     static let defaultURL = "http://127.0.0.1:8000"
     /// The URLs of the nodes in the built-in configuration.
@@ -40,7 +40,7 @@ struct TargetOptions: ParsableArguments {
         }
     }
 
-    /// The endpoints that the user specified, if any. Never empty.
+    /// The endpoints from `--url` or `KV_URL`; `nil` if neither is set. The array is never empty.
     var urls: [String]? {
         guard let list = url ?? Self.variable("KV_URL") else { return nil }
         // Environment files often leave quotes around the whole list.
@@ -66,9 +66,9 @@ struct TargetOptions: ParsableArguments {
 
     private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: clientTimeout) }
 
-    /// The user's endpoints, or else those of the built-in cluster.
+    /// The endpoints that the user specified, or else the endpoints of the default local cluster.
     var endpoints: [Endpoint] {
-        // The built-in cluster has no tokens, and a token must not go to a guessed port.
+        // The default local cluster has no tokens, and a token must not be sent to a guessed port.
         let triesNodes = Self.variable("KV_TOKEN") == nil
         return (urls ?? [Self.defaultURL] + (triesNodes ? Self.defaultNodeURLs : [])).map(endpoint)
     }

@@ -20,7 +20,7 @@ enum ClientSecurity {
         }
     }
 
-    /// The transport for a process that belongs to `cluster`.
+    /// Returns the transport for a process that belongs to `cluster`. It uses the cluster's certificates and no token.
     static func member(of cluster: ServerSecurity) -> Transport {
         Transport(Access(tlsSettings: cluster.certificates?.client, token: nil))
     }

@@ -11,7 +11,8 @@ final class CommandClient: Sendable {
     private struct Selection: Sendable {
         /// The index in `endpoints`.
         var index: Int
-        /// The endpoint at `index`, or the controller that it reported.
+        /// The server that receives the requests: the endpoint at `index`, or the controller whose address that
+        /// endpoint reported.
         var server: Endpoint
     }
 
@@ -56,7 +57,7 @@ final class CommandClient: Sendable {
     func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
         -> EventStream
     {
-        // A second call means that the previous stream broke.
+        // If an endpoint is already selected, the previous stream broke, so try the other endpoints first.
         if let previous = state.locked({ $0.selection }) { demote(previous.index) }
         return try await withFailover(isWrite: false) { server async throws(CommandFailure) in
             try await server.events(target, after: id, heartbeatSeconds: heartbeatSeconds)
@@ -70,8 +71,9 @@ final class CommandClient: Sendable {
         }
     }
 
-    /// A client for bulk writes, which sends each request to the key's leader. Guessed endpoints, and URLs with a
-    /// path, are included only if they pass the probe.
+    /// Returns a client for bulk writes, which sends each request to the key's leader. The endpoints that are not
+    /// selected become its fallbacks. Guessed endpoints, and URLs with a path, are included only if they pass the
+    /// probe.
     func store() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
         guard endpoints.count > 1 else { return try selected.server.store(fallbacks: []) }
@@ -107,7 +109,8 @@ final class CommandClient: Sendable {
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
         let known = state.locked { $0 }
         if let selection = known.selection { return selection }
-        // Report an invalid endpoint now, rather than later when the endpoints before it are down.
+        // Report an invalid endpoint now. Otherwise, the error would appear only when the endpoints before it in the
+        // list are down.
         for endpoint in endpoints { try endpoint.validate() }
         let selection: Selection = try await Race.first(
             of: known.order.filter { !failed.contains($0) },
@@ -124,8 +127,8 @@ final class CommandClient: Sendable {
     }
 
     /// Tries the endpoints one at a time. Each attempt gets the whole timeout, because cutting a write short would make
-    /// its outcome unknown. To bound the total time, failover stops once the timeout has passed. A node without a
-    /// quorum rejects a write before the timeout.
+    /// its outcome unknown. To bound the total time, no further attempt starts once the timeout has elapsed. That still
+    /// allows failover from a node without a quorum, because such a node rejects a write before the timeout.
     private func withFailover<Value>(
         isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
     ) async throws(CommandFailure) -> Value {

@@ -3,10 +3,10 @@ import KVClient
 import KVDocuments
 import KVSystem
 
-/// Converts failed responses to errors and exit codes for scripts.
+/// Converts failed requests to error messages and exit codes.
 extension Endpoint {
-    /// The error for a request that got no response.
-    /// - Parameter expiry: describes the expired certificate, if one made the handshake fail.
+    /// Returns the error for a request that got no response.
+    /// - Parameter expiry: a message about the expired certificate, if an expired certificate made the handshake fail.
     func failure(_ transportFailure: TransportFailure, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(transportFailure.reason)"
         if transportFailure.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
@@ -56,7 +56,7 @@ extension Endpoint {
         }
     }
 
-    /// The problem codes that mean that too few members of the key's partition are currently reachable.
+    /// The error codes which indicate that too few replicas of the key's partition are currently reachable.
     private static let noQuorumCodes: Set<String> = [
         "no_quorum", "no_partition", "electing", "not_leader", "timeout", "no_nodes", "node_unreachable",
     ]

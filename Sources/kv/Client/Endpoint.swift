@@ -4,8 +4,9 @@ import KVDocuments
 
 /// One address of a cluster, as the user gave it: either a node, or the controller, which forwards key requests.
 ///
-/// An endpoint sends each request once, and only to its own server. That server waits for a leader until the request's
-/// timeout, and the nodes' own addresses may be unreachable from the user's machine.
+/// An endpoint sends each request once, and only to its own server. It does not retry, because the server already waits
+/// for a leader until the request's timeout. It does not contact other nodes, because their addresses may be
+/// unreachable from the user's machine.
 struct Endpoint: Sendable {
     /// `http://host:port`, without a trailing slash; the original text if it is not a valid address.
     let url: String
@@ -14,7 +15,7 @@ struct Endpoint: Sendable {
     /// requests.
     var clusterID: String?
     private let address: Result<ServerAddress, CommandFailure>
-    /// The transport, or the error from creating it, which the first request reports.
+    /// The transport, or the error from creating it. The first request throws that error.
     private let transport: Result<Transport, CommandFailure>
 
     init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
@@ -36,7 +37,7 @@ struct Endpoint: Sendable {
     /// Whether the URL has a path, as it may behind a reverse proxy.
     var hasPath: Bool { url.count { $0 == "/" } > 2 }
 
-    /// Another server, with the same credentials and timeout.
+    /// Returns an endpoint for another server, with the same credentials and timeout.
     func sibling(at url: String) -> Endpoint { Endpoint(url: url, timeout: timeout, transport: transport) }
 
     func limited(to timeout: Duration) -> Endpoint {
@@ -98,7 +99,7 @@ struct Endpoint: Sendable {
     }
 
     /// Opens a stream of server-sent events.
-    /// - Parameter id: the ID of the last event that was read. The server resumes after it.
+    /// - Parameter id: the ID of the last event that was read. The server resumes after that event.
     func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
         -> EventStream
     {
@@ -126,7 +127,7 @@ struct Endpoint: Sendable {
         return StoreClient(addresses, transport, timeout)
     }
 
-    /// The JSON document at `target`.
+    /// Fetches and decodes the JSON document at `target`, which is a path and query.
     func document<Document: Decodable>(
         _ target: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {

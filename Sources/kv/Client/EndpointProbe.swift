@@ -1,7 +1,8 @@
 import KVClient
 import KVDocuments
 
-/// Uses `GET /health` to find the server that can handle a command: the endpoint itself, or the controller of a node.
+/// Uses `GET /health` to find the server that can handle a command. This is either the probed endpoint itself or, if
+/// that endpoint is a node and the command needs the controller, the controller that the node reports.
 struct EndpointProbe: Sendable {
     enum Destination: Hashable, Sendable {
         case anyServer
@@ -10,16 +11,16 @@ struct EndpointProbe: Sendable {
         case node(String)
     }
 
-    /// How long the probe of a node that is not ready is delayed, so that other nodes win. Such a node is a last
-    /// resort: it can still serve local reads and report its problem.
+    /// How long to delay the probe result of a node that is not ready, so that a ready node is selected first. A node
+    /// that is not ready is a last resort: it can still serve local reads and report its problem.
     private static let notReadyDelay = Duration.seconds(1)
 
     let destination: Destination
-    /// Whether there is more than one endpoint. With a single endpoint, a probe is sent only if it could change the
-    /// result.
+    /// Whether there is more than one endpoint. A single endpoint is probed only if the request needs a particular
+    /// server, or if the URL has a path that must be checked.
     let hasAlternatives: Bool
-    /// The default controller's URL, if the user gave no endpoints. Any other endpoint is then a guess, and must be a
-    /// node of this controller.
+    /// The default controller's URL, if the user gave no endpoints. Every other endpoint is then a guessed address, and
+    /// is accepted only if it is a node of this controller.
     let defaultController: String?
 
     func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
@@ -27,7 +28,8 @@ struct EndpointProbe: Sendable {
         do throws(CommandFailure) {
             return .success(try await probe(endpoint))
         } catch {
-            // The user did not specify this endpoint, so its failure would only be confusing.
+            // Omit the message for a guessed endpoint. The user did not specify it, so its failure would only be
+            // confusing.
             return .failure(isGuess(endpoint) ? CommandFailure(.error, "") : error)
         }
     }
@@ -42,12 +44,13 @@ struct EndpointProbe: Sendable {
         do throws(CommandFailure) {
             identity = try endpoint.decode(ServerHealth.self, from: response)
         } catch {
-            // Under a path such as /kv the probe reads a key, and a put would silently write the wrong key.
+            // If the URL ends in a path such as /kv, the probe has read a key named "health". With that URL, a put
+            // would silently write the wrong key.
             if endpoint.hasPath, response.isFromNode, [200, 404].contains(response.status) {
                 throw CommandFailure(
                     .error, "\(endpoint.url) is not the base URL of a kv server; remove the path from --url or KV_URL")
             }
-            // A proxy may expose only some routes.
+            // A proxy may expose only some routes, so use the only endpoint even though it does not serve /health.
             if !hasAlternatives, response.status < 500, ProblemDocument(response.body)?.code == nil { return endpoint }
             throw endpoint.failure(response, isWrite: false)
         }

@@ -32,7 +32,7 @@ struct KeyReader: Sendable {
         }
     }
 
-    /// One page of a listing, which may be incomplete.
+    /// Fetches one page of a listing. The page lacks the keys of any unavailable partitions.
     func list(
         _ prefix: String?, cursor: String?, limit: Int = List.pageLength, _ options: [(String, String?)] = []
     ) async throws -> (page: KeysDocument, response: ServerResponse) {

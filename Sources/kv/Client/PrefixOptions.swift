@@ -1,6 +1,7 @@
 import ArgumentParser
 
-/// `--prefix`, for the commands that have no other argument, and therefore also accept the prefix without the flag.
+/// The `--prefix` option for commands that have no other argument, and therefore also accept the prefix as a positional
+/// argument.
 struct PrefixOptions: ParsableArguments {
     @Option(name: .customLong("prefix"), help: ArgumentHelp("Include only keys with this prefix.", valueName: "prefix"))
     var named: String?

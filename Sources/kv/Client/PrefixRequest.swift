@@ -9,8 +9,8 @@ struct PrefixRequest {
         try await run(.get, "/count", range.parameters, deletes: false)
     }
 
-    /// Deletes the keys, and returns their number.
-    /// - Parameter start: keys up to and including this one are kept.
+    /// Deletes the keys, and returns how many were deleted, or would be in a dry run.
+    /// - Parameter start: keys up to and including this key are kept.
     func delete(all: Bool, dryRun: Bool, after start: String? = nil) async throws(CommandFailure) -> Int {
         try await run(
             .delete, "/keys", [("all", String(all)), ("dry_run", String(dryRun))], deletes: !dryRun, after: start)

@@ -7,7 +7,8 @@ enum Race {
         case slow(Int)
     }
 
-    /// - Parameter headStart: how long an attempt runs before the next one starts.
+    /// Returns the value of the first attempt that succeeds.
+    /// - Parameter headStart: how long an attempt runs before the next attempt starts.
     /// - Throws: the combined failures if every attempt fails.
     static func first<Candidate: Sendable, Value: Sendable>(
         of candidates: [Candidate], headStart: Duration,

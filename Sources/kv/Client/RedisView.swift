@@ -3,15 +3,18 @@ import KVProtocols
 import KVRedisCommands
 #endif
 
-/// Formats the records of Redis databases for display. Both functions return `nil` for any other value.
+/// Formats the records of Redis databases for display. `line` and `rows` return `nil` for a value that is not such a
+/// record.
 enum RedisView {
     #if Redis
     private static let elementsInLine = 3
     private static let attempts = 3
-    /// The number of bytes after which no more pages are read. Long elements have their own records.
+    /// The number of bytes after which no more page records of a collection are read. A limit is needed because long
+    /// elements have their own records.
     private static let pageBudget = 8 << 20
 
-    /// A one-line description: the type, the count and the first elements that are in the record itself.
+    /// Returns a one-line description: the type, the element count, and the first elements that are stored in the
+    /// record itself.
     static func line(key: String, value: [UInt8]) -> String? {
         guard let description = RecordDescription(key: Array(key.utf8), value: value) else { return nil }
         let first = description.elements.prefix(elementsInLine).map { $0.joined(separator: " ") }
@@ -20,7 +23,7 @@ enum RedisView {
         return "\(description.summary): \((first + more).joined(separator: ", "))"
     }
 
-    /// The summary, followed by the fields of each of the first elements.
+    /// Returns one row with a summary of the record, followed by a row with the fields of each of its first elements.
     /// - Parameter read: returns the value of a key, or `nil` if it does not exist.
     static func rows(key: String, value: [UInt8], read: (String) async throws -> [UInt8]?) async throws -> [[String]]? {
         guard var description = try await describe(key, value, read) else { return nil }

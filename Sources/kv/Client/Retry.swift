@@ -16,11 +16,12 @@ struct Retry: Sendable {
         self.sleeper = sleeper
     }
 
+    /// Calls `attempt` until it succeeds, fails permanently, or the timeout has elapsed.
     /// - Parameters:
     ///   - explanation: builds the timeout message from the message of the last failure.
     ///   - attempt: one attempt; transient failures are retried.
-    /// - Throws: permanent failures of `attempt`, unchanged; after the timeout, the last failure with its own code and
-    ///   the explanation; the errors of `sleeper`.
+    /// - Throws: a permanent failure of `attempt`, unchanged, or an error of `sleeper`. After the timeout, it throws a
+    ///   failure with the last failure's code and the message from `explanation`.
     func run<Response>(
         explanation: (_ last: String) -> String, _ attempt: () async throws -> Response
     ) async throws -> Response {
@@ -37,7 +38,7 @@ struct Retry: Sendable {
         }
     }
 
-    /// Like `run`, for long waits: prints each new reason to standard error.
+    /// Like `run`, but for long waits. It prints the failure's message to standard error whenever that message changes.
     func runReportingWaits<Response>(_ attempt: () async throws -> Response) async throws -> Response {
         var reported: String?
         return try await run {

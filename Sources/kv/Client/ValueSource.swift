@@ -10,7 +10,8 @@ enum ValueSource: Hashable {
     /// The longest value that any server accepts.
     static let maximumLength = 64 << 20
 
-    /// `-` is standard input, `@file` a file, anything else the value itself.
+    /// Parses the command-line argument: `-` means standard input, `@file` means a file, and anything else is the value
+    /// itself.
     init(_ argument: String) {
         if argument == "-" {
             self = .standardInput

@@ -40,8 +40,8 @@ struct BootstrapCluster: AsyncParsableCommand {
         Output.note("the cluster exists, with the ID \(Terminal.printable(id))")
     }
 
-    /// Sends the request to each endpoint in turn. Only the first configured node accepts it, and that node may be any
-    /// of the endpoints, and may still be starting.
+    /// Sends the bootstrap request to each endpoint in turn. Only the first node in the cluster's configuration accepts
+    /// the request. That node may be any of the endpoints, and may still be starting.
     private func request(through clients: [CommandClient]) async throws(CommandFailure) -> BootstrapDocument {
         var failures: [CommandFailure] = []
         for client in clients {

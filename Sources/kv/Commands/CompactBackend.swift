@@ -46,7 +46,8 @@ struct CompactBackend: AsyncParsableCommand {
     private func compact(_ name: String, _ client: CommandClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
         let before = try await client.document(path, as: NodeDocument.self)
-        // Without a heartbeat from the node, an earlier backend change could later be mistaken for this compaction.
+        // Until the node has sent a heartbeat, the controller does not know its last backend change (a compaction or
+        // conversion). That change could later be mistaken for this compaction.
         guard before.lastHeartbeatMsAgo != nil else {
             throw CommandFailure(.error, "\(name) is not up; `kv status` shows how to bring it back")
         }
@@ -73,7 +74,8 @@ struct CompactBackend: AsyncParsableCommand {
         }
     }
 
-    /// Returns the backend change that began after `before` was read. Throws a transient failure until one has begun.
+    /// Returns the backend change (a compaction or conversion) that began after `before` was read. Throws a transient
+    /// failure until such a change has begun.
     private static func change(
         after before: NodeDocument, at path: String, _ client: CommandClient
     ) async throws -> BackendChangeDocument {

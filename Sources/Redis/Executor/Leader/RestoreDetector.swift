@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Detects that a restore has changed the root. A restore writes over HTTP, so no command would wake the blocked
-/// clients or notify the reclaimer of the new tasks. Times are in milliseconds.
+/// Detects that a restore has changed a database's root record, by checking the record's version periodically. A
+/// restore writes over HTTP, so no command would wake the blocked clients or notify the reclaimer of the restored
+/// reclaim tasks. Times are in milliseconds.
 struct RestoreDetector {
     private static let interval: UInt64 = 1_000
 
@@ -11,9 +12,11 @@ struct RestoreDetector {
 
     func isDue(now: UInt64) -> Bool { now >= dueAt }
 
-    /// Resets the baseline. Call this after a group commit that wrote the root.
+    /// Discards the baseline, so that the executor's own write is not mistaken for a restore. Call this after a group
+    /// commit that wrote the root.
     mutating func expectOwnChange() { (hasBaseline, dueAt) = (false, 0) }
 
+    /// Returns whether the root's version differs from the baseline, and makes that version the new baseline.
     /// - Parameter root: the version of the root's record or tombstone.
     mutating func hasChanged(_ root: Result<Version?, any Error>, now: UInt64) -> Bool {
         dueAt = now + Self.interval

@@ -1,7 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The scripts that commands have used, and whose records must get a later expiry. Times are in milliseconds.
+/// Queues the stored scripts that commands have used, and extends the expiry of their records in small background
+/// steps. Times are in milliseconds.
 struct ScriptRenewals {
     /// The maximum number of queued scripts. A script beyond this limit is renewed only if it is used again.
     private static let maximumScripts = 25_000
@@ -23,7 +24,7 @@ struct ScriptRenewals {
 
     /// Writes the next renewals, and returns the scripts that need no further renewal once the writes are committed.
     func step(in keyspace: Keyspace) throws -> [Key] {
-        // The restore decides which scripts exist.
+        // During a restore, the restored data determines which scripts exist, so all queued renewals are dropped.
         guard try !keyspace.isBeingRestored() else { return Array(keys) }
         keyspace.records.limits.valueBytes = CommandLimits.maximumValueBytes
         var renewed: [Key] = []
@@ -34,6 +35,7 @@ struct ScriptRenewals {
         return renewed
     }
 
+    /// Removes the renewed scripts from the queue, and schedules the next step.
     /// - Parameter renewed: empty if the step has failed.
     mutating func finish(_ renewed: [Key], now: UInt64) {
         keys.subtract(renewed)

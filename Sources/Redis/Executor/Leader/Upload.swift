@@ -21,8 +21,8 @@ struct Upload {
 
     mutating func add(_ part: MessagePart, from sender: UInt64, now: UInt64) -> Progress {
         if part.index == 0 {
-            // A new upload replaces the same lane's previous upload, which the lane has abandoned. A write also
-            // replaces a read, because reads must not block writes.
+            // A listener sends reads and writes on separate lanes. A new upload replaces the same lane's previous
+            // upload, which the lane has abandoned. A write also replaces a read, because reads must not block writes.
             if let source, source.isRead == part.isRead ? source.sender != sender : part.isRead {
                 return .rejected(.overloaded)
             }

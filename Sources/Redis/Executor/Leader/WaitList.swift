@@ -1,7 +1,10 @@
 import KVRedisCommands
 
-/// The blocked clients of a database, in order of arrival. It only decides which client tries next: a woken client
-/// sends an ordinary pop, so losing this state cannot lose or duplicate an element.
+/// The blocked clients of a database, in order of arrival. The list only decides which client retries next: a woken
+/// client sends an ordinary pop, so losing this state cannot lose or duplicate an element.
+///
+/// A waiter's *ticket* is a number that determines its order in all wait queues. `now` is in milliseconds, and `wall`
+/// is in milliseconds since 1970.
 struct WaitList {
     struct ID: Hashable, Comparable {
         let sender: UInt64
@@ -22,7 +25,7 @@ struct WaitList {
 
         fileprivate var withoutGroup: Target { Target(database: database, key: key, type: type) }
 
-        /// Several times faster for long keys than the synthesized version.
+        /// Hashes the target. For long keys, this is several times faster than the synthesized implementation.
         func hash(into hasher: inout Hasher) {
             hasher.combine(database)
             key.withUnsafeBytes { hasher.combine(bytes: $0) }
@@ -47,7 +50,8 @@ struct WaitList {
         var isReserved: Bool = false
     }
 
-    /// How many milliseconds a woken client has to retry before it stops holding up other waiters. It keeps its ticket.
+    /// How many milliseconds a woken client has to retry before it stops holding up other waiters. A client that
+    /// retries later still keeps its ticket.
     private static let reservationMilliseconds: UInt64 = 1_000
     /// The rate limit for removing cancelled waiters with many keys from wait queues, which keeps the event loop
     /// responsive.
@@ -66,7 +70,8 @@ struct WaitList {
 
     var isEmpty: Bool { waiters.isEmpty }
 
-    /// Returns a new queue position. Tickets follow the wall clock, so that the order survives a change of leader.
+    /// Returns a ticket for a newly blocked client. Tickets follow the wall clock, so that the order survives a change
+    /// of leader.
     mutating func newTicket(wall: UInt64) -> UInt64 {
         lastTicket = max(lastTicket &+ 1, wall << 16)
         return lastTicket
@@ -85,13 +90,14 @@ struct WaitList {
         return [written] + sorted(groups)
     }
 
+    /// Records when the target's key expires, if the target has waiters.
     /// - Parameter wall: the key's expiry time; 0 for never.
     mutating func noteExpiry(of target: Target, at wall: UInt64) {
         expiries[target] = wall == 0 || queues[target] == nil ? nil : wall
     }
 
-    /// The consumer group queues whose stream has expired. Their readers must get an error, and no command reports the
-    /// expiry.
+    /// Returns the consumer group queues whose stream has expired. The waiters in these queues must get an error, and
+    /// no command would wake them when the stream expires.
     func expired(wall: UInt64) -> [Target] { sorted(expiries.filter { $0.value <= wall }.keys) }
 
     private func sorted(_ targets: some Sequence<Target>) -> [Target] {
@@ -101,6 +107,7 @@ struct WaitList {
         return order.sorted { $0.first < $1.first }.map(\.target)
     }
 
+    /// Adds a waiter to the wait queue of each target, replacing any waiter with the same ID.
     /// - Throws: if the blocked commands would take too much memory. The waiter is then not in the list.
     mutating func add(_ id: ID, ticket: UInt64, targets: [Target], isReadOnly: Bool) throws(CommandAbort) {
         remove(id)
@@ -166,7 +173,8 @@ struct WaitList {
 
     /// Removes waiters that will not retry. Returns the waiters that are woken in their place.
     ///
-    /// A waiter with many keys may need several calls. `abandoned` keeps returning it until it is removed completely.
+    /// Removing a waiter with many keys may take several calls. `abandoned` keeps returning such a waiter until it is
+    /// removed completely.
     mutating func cancel(_ ids: [ID], now: UInt64) -> [ID] {
         if now >= allowance.until { allowance = (Self.removals.count, now + Self.removals.milliseconds) }
         var vacated: [Target] = []

@@ -1,7 +1,7 @@
 import KVRedisCommands
 
-/// Bounds the memory of a `WaitList`. Read-only tokens have their own share, so that they cannot use up the share of
-/// other clients.
+/// Bounds the memory of a `WaitList`. Clients with read-only tokens have a separate quota, so that they cannot use up
+/// the quota of other clients.
 struct WaitQuota {
     struct Charge {
         fileprivate let bytes: Int

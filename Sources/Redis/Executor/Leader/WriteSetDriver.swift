@@ -2,22 +2,26 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Finishes or aborts a `LargeCommit`, or the write set of a marker that another leader has left, until the database
-/// has a plain root again. The executor calls `prepare` on the worker thread, submits the transaction, and passes its
-/// outcome to `finish`. Times are in milliseconds.
+/// Finishes or aborts a `LargeCommit`, or a write set that another leader has left unfinished. While a write set is in
+/// progress, a `WriteSetMarker` replaces the database's root record; the driver runs until the ordinary root is back.
+///
+/// The executor calls `prepare` on the worker thread, submits the returned transaction, and passes the outcome to
+/// `finish`. Times are in milliseconds.
 final class WriteSetDriver {
     private enum State {
         case idle
         case committing(LargeCommit)
         /// The root has to be read.
         case needsRootRead
-        /// A transaction must show whether a part is really corrupt, or only this replica's copy of the part.
+        /// A stored part of the write set appears corrupt. A transaction must show whether the part is really corrupt,
+        /// or only this replica's copy of the part.
         case verifyingCorruption(root: Version)
         /// The next transaction applies a step, or aborts a write set that is not committed.
         case applying(WriteSetMarker, Version)
         /// A full disk has rejected the transaction of `applying`.
         case rejected(WriteSetMarker)
-        /// Commands run on top of `pending` until the next attempt.
+        /// The driver is waiting for disk space. Until the next attempt, commands run and read the unapplied writes
+        /// from `pending`.
         case stalled
     }
 
@@ -34,7 +38,7 @@ final class WriteSetDriver {
     private let layout: KeyLayout
     private var state: State = .idle
     private var writeSet: WriteSet?
-    /// The step that the last transaction applies.
+    /// The step of the write set that the most recently prepared transaction applies.
     private var attemptedStep: Int?
     private var outcome: Outcome?
     private var pausedUntil: UInt64 = 0
@@ -59,7 +63,8 @@ final class WriteSetDriver {
     /// found the expected marker.
     func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.needsRootRead, 0, now) }
 
-    /// The outcome of the `LargeCommit`. A success is held back until HTTP clients see the writes too.
+    /// Returns the outcome of the `LargeCommit` once, or `nil` if it is not available. A success is held back until
+    /// HTTP clients see the writes too.
     func takeOutcome() -> Outcome? {
         if case .transacted(true, _) = outcome, isExclusive { nil } else { outcome.take() }
     }
@@ -81,6 +86,7 @@ final class WriteSetDriver {
     /// the next transaction.
     func noteFlush(now: UInt64) { progressedAt = now }
 
+    /// Advances the state with the outcome of the transaction that `prepare` returned.
     /// - Parameter result: `nil` if there was no transaction.
     func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
         var isSuccess: Bool = false
@@ -121,8 +127,9 @@ final class WriteSetDriver {
 
     private func reset() { (state, writeSet, pending) = (.idle, nil, nil) }
 
-    /// Reads the root, and prepares the next transaction for its marker. The root may be stale, which is safe because
-    /// each transaction compares it, including the commands' transactions after a `reset`.
+    /// Reads the root, and prepares the next transaction for the marker that is stored there. The root may be stale.
+    /// This is safe because every transaction compares the root's version, including the commands' transactions after a
+    /// `reset`.
     private func inspect(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
         guard let root = try source.read([layout.root]).first ?? nil, root.version != corruptRoot,
             let marker = root.value.flatMap(WriteSetMarker.init(stored:))
@@ -174,7 +181,8 @@ final class WriteSetDriver {
         let hasStalled: Bool = pending != nil
         return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
             guard marker.isPending(write: index, of: step) else { return nil }
-            // Turn an expired value into a delete. No command deletes it, so a full disk would keep rejecting its step.
+            // Turn an expired value into a delete. No command would delete the value, so a full disk would keep
+            // rejecting this step.
             return hasStalled && write.value?.isLive(at: wall) == false ? (write.key, nil) : write
         }
     }

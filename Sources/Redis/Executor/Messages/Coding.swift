@@ -2,7 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-// These layouts belong to cluster level 8, and responses are also stored. Additions need a new tag and level.
+// The binary encodings of the messages between listeners and executors. They were introduced with cluster version 8.
+// Responses are also stored on disk in this encoding. Any addition needs a new tag and a new cluster version.
 
 extension Bytes {
     fileprivate mutating func append(flag: Bool) { append(flag ? 1 : 0) }
@@ -163,14 +164,14 @@ extension ListenerMessage {
             bytes.appendCount(batch.valueBytes)
             bytes.appendCount(batch.requests.count)
             for request in batch.requests { request.write(to: &bytes) }
-            // Since level 9.
+            // Since cluster version 9, the indexes of the requests with `hasLostLeader` follow.
             for (index, request) in batch.requests.enumerated() where request.hasLostLeader { bytes.appendCount(index) }
         case .poll(let poll):
             bytes.append(1)
             bytes.appendFixed(poll.session)
             bytes.appendVarint(poll.received)
             bytes.appendSized(Array(poll.address.utf8))
-            // Earlier releases ignore the rest.
+            // Earlier releases ignore this trailing field.
             if poll.resumesAfter != nil { bytes.append(end: poll.resumesAfter) }
         case .probe:
             bytes.append(2)
@@ -295,7 +296,7 @@ extension PollReply {
             bytes.appendSized(Array(listener.address.utf8))
             bytes.append(flag: listener.isAtLeader)
         }
-        // Earlier releases ignore the rest.
+        // Earlier releases ignore these trailing fields.
         if isResumed || end != nil {
             bytes.append(flag: isResumed)
             bytes.append(end: end)

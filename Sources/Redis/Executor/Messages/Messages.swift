@@ -1,20 +1,21 @@
 import KVOperations
 import KVRedisCommands
 
-/// Requests from one listener, which the executor runs in order. The executor may stop early, and responds to the
-/// requests that it ran.
+/// Requests from one listener, which the executor runs in order. The executor may stop before the end of the batch, and
+/// then responds only to the requests that it ran.
 struct Batch: Sendable {
     enum Mode: UInt8 {
         case reads = 0
-        /// Writes a deduplication record if it writes data.
+        /// A batch that may write. If it writes data, it also writes a deduplication record.
         case writes = 1
-        /// A resend. It always writes a deduplication record, so that an earlier attempt cannot take effect afterwards.
+        /// A resent batch. It always writes a deduplication record, so that an earlier attempt cannot take effect
+        /// afterwards.
         case repeated = 2
         /// A batch for a full disk, which has no space for a deduplication record. It only removes data, and is never
         /// resent.
         case deletes = 3
-        /// The first attempt after an abandoned batch. It also always writes a deduplication record, but never depends
-        /// on an earlier record.
+        /// The first attempt of the batch that follows an abandoned batch. Like a resent batch, it always writes a
+        /// deduplication record, but it never depends on an earlier deduplication record.
         case fencing = 4
 
         var needsRecord: Bool { self == .repeated || self == .fencing }
@@ -31,15 +32,15 @@ struct Batch: Sendable {
 
 /// A listener's long poll for events.
 struct Poll: Sendable {
-    /// The ID of the session, which is the executor's state for this sender: its waiters, subscriptions and events. 0
-    /// if there is no session yet.
+    /// The ID of the session, or 0 if there is no session yet. A session is the executor's state for one listener: its
+    /// waiters, subscriptions and events.
     var session: UInt64
     /// The number of that session's events that the listener has received.
     var received: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
-    /// The end of the previous leadership, as identified by its last reply. It requests all keyspace events since then.
-    /// The listener repeats this field until it has reported its subscriptions.
+    /// The end of the previous leadership, copied from that leader's last `PollReply`. Setting this field requests all
+    /// keyspace events since then. The listener repeats the field until it has reported its subscriptions.
     var resumesAfter: LeadershipEnd?
 }
 
@@ -50,7 +51,7 @@ struct MessagePart: Sendable {
     /// pipeline.
     static let maximumCount: Int = 96
 
-    /// The upload's ID, which increases with each divided message of the sender.
+    /// The upload's ID, which increases with each message that the sender splits into parts.
     var upload: UInt64
     var isRead: Bool
     var index: Int
@@ -79,7 +80,7 @@ struct ListenerMessage: Sendable {
 
 /// An executor's current activity.
 enum Activity: UInt8 {
-    /// Nothing that justifies a wait beyond the timeout.
+    /// The executor is doing nothing that would justify waiting beyond a request's timeout.
     case ordinary = 0
     /// Running or committing a long request.
     case working = 1
@@ -109,8 +110,8 @@ struct PollReply: Sendable {
     var listeners: [ListenerAddress]
     /// Whether the session begins with all keyspace events after the poll's `resumesAfter`.
     var isResumed = false
-    /// The end of the leadership. It is set in the leadership's last reply, if the session has now received all its
-    /// events.
+    /// The end of the leadership. It is set only in the leader's last reply, and only if the listener has then received
+    /// all events of its session.
     var end: LeadershipEnd?
 }
 

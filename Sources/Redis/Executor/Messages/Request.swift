@@ -56,7 +56,7 @@ package struct Request: Sendable {
     /// Identifies a blocking command across its attempts.
     package struct Waiter: Hashable, Sendable {
         var id: UInt64
-        /// The command's position in the wait queue, once it has blocked.
+        /// The number that determines the command's order in the wait queues; `nil` until the command has blocked.
         var ticket: UInt64?
         /// Whether this is the final attempt after the timeout, which neither blocks nor yields to earlier clients.
         var isLast = false
@@ -69,7 +69,7 @@ package struct Request: Sendable {
     package var isWritePermitted: Bool
     /// Whether the client has turned its replies off. Only the listener uses this flag.
     package var isSilent = false
-    /// Whether a leader has failed while it had this request. Needs `ClusterLevel.cautiousResends`.
+    /// Whether a leader failed while this request was in flight. Needs `ClusterLevel.cautiousResends`.
     var hasLostLeader = false
     var waiter: Waiter?
     var resumePosition: Bytes?
@@ -81,8 +81,8 @@ package struct Request: Sendable {
         self.isWritePermitted = isWritePermitted
     }
 
-    /// Whether the request may write. The scripts of a read-only token count as reads, so that they do not queue in
-    /// front of writes.
+    /// Whether the request may write. Scripts that are run with a read-only token count as reads, so that they do not
+    /// queue in front of writes.
     package var mayWrite: Bool { isWritePermitted && contains { $0.command.mayWrite } }
 
     package var isBlocking: Bool {
@@ -143,10 +143,13 @@ package enum Response: Hashable, Sendable {
     /// The reply to a transaction that has selected another database.
     case selected(Bytes, database: Int)
     case versions([Version?])
-    /// Part of the reply to an incremental command: a number, or that many encoded elements.
+    /// Part of the reply to an incremental command, which runs in several group commits. If `elements` is `nil`, the
+    /// reply is an integer and `count` is added to it. Otherwise, `elements` holds `count` encoded elements of an
+    /// array. `next` is the position at which to resume, or `nil` after the last part.
     case partial(count: Int, elements: Bytes?, next: Bytes?)
-    /// The request has blocked in this session. The timeout is in milliseconds; 0 means forever.
+    /// The request has blocked in the given session (see `Poll.session`). The timeout is in milliseconds; 0 means
+    /// forever. `retry` is the command to run when a key is ready, if it differs from the original command.
     case blocked(session: UInt64, ticket: UInt64, timeout: UInt64, retry: [Bytes]?)
-    /// The response to a request whose scripts have flushed databases.
+    /// Wraps the response to a request whose scripts have run FLUSHALL or FLUSHDB.
     indirect case flushed(Flushes, Response)
 }

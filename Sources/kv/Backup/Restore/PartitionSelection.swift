@@ -6,9 +6,10 @@ struct PartitionSelection {
     private let numbers: Set<Int>
     private let count: Int
 
+    /// Parses the argument of `--partitions`.
     /// - Parameters:
     ///   - text: numbers and ranges, as in `0-3,7`.
-    ///   - count: the number of partitions in the target; `nil` if its release does not report it.
+    ///   - count: the number of partitions in the target; `nil` if the target's release does not report that number.
     init(_ text: String, of count: Int?) throws(CommandFailure) {
         guard let count else {
             throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")

@@ -1,7 +1,8 @@
 import KVClient
 import KVProtocols
 
-/// Pauses a Redis database by replacing its root record with a marker, which stops its commands and its reclaimer.
+/// Pauses a Redis database during a restore by replacing its root record with a marker. The marker stops the database's
+/// commands and its background deletion of unused records.
 struct RedisPause: Sendable {
     let target: RestoreTarget
     let marker: [UInt8]

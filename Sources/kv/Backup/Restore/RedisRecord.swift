@@ -4,7 +4,7 @@ import KVProtocols
 import KVRedisCommands
 #endif
 
-/// A record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
+/// Classifies a record whose key has a form that Redis databases use. See docs/maintainers/redis-internals.md.
 struct RedisRecord {
     enum Role {
         case root
@@ -19,8 +19,8 @@ struct RedisRecord {
     /// The database's key prefix, `{NAME}`.
     let database: String
     let role: Role
-    /// Whether the record is certain to belong to Redis. HTTP clients may use keys of the same form, and a plain string
-    /// does not show who wrote it.
+    /// Whether the record is certain to belong to Redis, because its value has the header of a Redis record. HTTP
+    /// clients may use keys of the same form, and a plain string value has no such header.
     let isCertainlyRedis: Bool
     /// Whether the record is in a key space that `FLUSHDB` or `FLUSHALL` created. Such spaces are reachable only
     /// through the root record.
@@ -50,7 +50,8 @@ struct RedisRecord {
 
     #if Redis
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(job: job, run: run).stored }
-    /// The job ID in a restore's marker; `nil` if the root record is not such a marker.
+    /// Returns the ID of the restore that has paused the database; `nil` if the root record is not a restore's pause
+    /// marker.
     static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
     static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }

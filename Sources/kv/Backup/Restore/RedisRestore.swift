@@ -11,11 +11,12 @@ final class RedisRestore {
     private let mode: RestoreMode
     private let job: UInt64
     private let pause: RedisPause
-    /// The snapshot's databases, and with `--replace` also the target's.
+    /// The Redis databases in the snapshot, and with `--replace` also those in the target, by their key prefixes.
     private var databases: [String: SnapshotSurvey.Database]
     private(set) var paused: Set<String> = []
 
-    /// - Parameter snapshot: identifies the snapshot, so that a restore recognizes its own interrupted run.
+    /// - Parameter snapshot: a number that identifies the snapshot, so that a repeated restore recognizes the pause
+    ///   markers of its interrupted earlier run.
     init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode, snapshot: UInt64) {
         self.target = target
         self.survey = survey
@@ -30,7 +31,8 @@ final class RedisRestore {
     /// Registers a record that exists in the target. Call it for each record that `--replace` covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
-    /// Whether the reclaimer or a client may change the record while the restore runs.
+    /// Whether the record belongs to a Redis database that is being restored without a pause. A client or the
+    /// database's background cleanup may change such a record while the restore runs.
     func isUnprotected(_ record: RedisRecord) -> Bool {
         databases[record.database]?.isCertainlyRedis == true && !paused.contains(record.database)
             && isFullyInScope(record.database)
@@ -56,7 +58,7 @@ final class RedisRestore {
         return messages.values.sorted()
     }
 
-    /// Throws if the restore would leave a database unusable. It changes nothing.
+    /// Throws if the restore would leave a database unusable. This check writes nothing.
     func check() async throws {
         let names: [String] = databases.keys.sorted()
         let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [target] in try await Self.root($0, target) }
@@ -108,7 +110,7 @@ final class RedisRestore {
         let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [pause] in try await pause.begin($0) }
         paused = Set(names)
         guard mode != .replace else { return }
-        // Clients may have written since the check.
+        // Check for conflicts again, because clients may have written between `check` and the pause.
         for (name, root) in zip(names, roots) {
             guard let conflict = try await conflict(in: name, root: root) else { continue }
             for (name, root) in zip(names, roots) { _ = try await pause.end(name, root: root) }
@@ -119,7 +121,8 @@ final class RedisRestore {
     /// Resumes the paused databases by writing the snapshot's root records, except for the databases in `corrupt`.
     /// - Returns: a message for each database that is not restored.
     func resumeAll(except corrupt: Set<String>) async throws -> [String] {
-        // Remove the marker anyway if the keys may belong to HTTP clients and only look like a database.
+        // Keep a corrupt database paused only if it certainly belongs to Redis. Otherwise, its keys may belong to HTTP
+        // clients and only look like a database, so the marker is removed.
         let held: Set<String> = paused.filter { corrupt.contains($0) && databases[$0]?.isCertainlyRedis == true }
         let names: [String] = paused.subtracting(held).sorted()
         let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
@@ -167,7 +170,8 @@ final class RedisRestore {
             do throws(StoreError) {
                 return try await target.store.get(key.description).map { ImportEntry(key: key, value: $0.value) }
             } catch {
-                // The token's prefix is narrower than a database, so the keys being restored belong to an HTTP client.
+                // The token's prefix does not cover a complete Redis database, so the keys being restored belong to an
+                // HTTP client.
                 guard error.code == "forbidden" else { throw error }
                 return nil
             }

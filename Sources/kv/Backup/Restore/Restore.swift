@@ -111,7 +111,8 @@ final class Restore {
         // Planning also discovers the target's Redis databases.
         let extra: [RestoreTarget.Obsolete] = mode == .replace ? try await comparison.plan().extra : []
         try await redis?.check()
-        // If possible, raise the versions before deleting keys, so that nothing has changed if raising them fails.
+        // If possible, raise the key versions before deleting keys, so that nothing has changed if raising the versions
+        // fails.
         var hasDeleted = false
         func delete() async throws {
             if !hasDeleted { try await deleteAndPause(extra) }
@@ -127,8 +128,8 @@ final class Restore {
         try await finish()
     }
 
-    /// Deletes the extra keys and pauses the Redis databases. Deletes run before writes, because on a full disk they
-    /// free the space that the writes need.
+    /// Deletes the keys that the snapshot does not have, and pauses the Redis databases. Deletes run before writes,
+    /// because on a full disk they free the space that the writes need.
     private func deleteAndPause(_ extra: [RestoreTarget.Obsolete]) async throws {
         func delete(_ keys: [RestoreTarget.Obsolete]) async throws {
             try await comparison.delete(keys, counting: &writer.counts.deleted)
@@ -146,7 +147,8 @@ final class Restore {
                 return try source.keep(from: frame)
             }
             survey.add(frame)
-            // A pipe from an older release reveals its versions only as it is read.
+            // The header of a snapshot from an older release has no ballot counter, so raise the versions as the
+            // records arrive.
             try await floor.raise(above: survey.highestCounter)
             try await writer.write(frame, redis: nil)
         }
@@ -177,8 +179,8 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullRestoreLevel)")
         }
-        // If a database of a lost partition was skipped, report the restore as interrupted, so that `kv status` keeps
-        // reminding the operator to restore it.
+        // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted, so that
+        // `kv status` keeps reminding the operator to restore the partitions.
         let unsuccessful: AuditRecord.Outcome =
             survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
         await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : unsuccessful)

@@ -39,8 +39,8 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
-    /// Stops treating writes by other clients as a failure, because following that failure's advice would overwrite
-    /// those writes.
+    /// Stops treating writes by other clients as a failure, by clearing `different` and `changed`. The failure message
+    /// would advise the operator to overwrite those writes.
     /// - Returns: messages that name the affected keys.
     mutating func acceptNewerWrites() -> [String] {
         let samples: [(keys: KeySample, text: String)] = [

@@ -3,8 +3,9 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Raises the target cluster's versions above the original cluster's before a restore writes keys. The new minimum
-/// ballot counter is called the version floor.
+/// Raises the key versions of the target cluster before a restore writes keys, so that they exceed all versions of the
+/// cluster from which the snapshot was saved. Old ETags and fencing tokens would otherwise be unsafe. The *version
+/// floor* is the new minimum for the ballot counter, which is the first component of a version.
 ///
 /// This is also necessary if the target is the original cluster, which may have lost its versions along with its data.
 struct RestoreFloor {
@@ -43,7 +44,7 @@ struct RestoreFloor {
         Output.note("warning: \(message)")
     }
 
-    /// Raises the versions above the ballot counter `highest`.
+    /// Raises the versions above the ballot counter `highest`. If the disks are full, it retries for a limited time.
     /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
     mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
         var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.spaceTimeout : nil
@@ -71,8 +72,8 @@ struct RestoreFloor {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
         }
         guard wanted > floor else { return }
-        // Raise partition 0 first. Snapshot headers record its counter, so it must not lag after an interrupted
-        // restore.
+        // Raise partition 0 first. Snapshot headers record the counter of partition 0, so that counter must not be
+        // lower than the other partitions' counters after an interrupted restore.
         try await Self.raise(0, to: wanted, target, scope: scope)
         isStartRecorded = true
         try await withThrowingTaskGroup(of: Void.self) { [target] group in
@@ -93,8 +94,8 @@ struct RestoreFloor {
         _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: scope)
     }
 
-    /// Sends the request, and repeats it without `scope` if it is rejected. Releases before 0.5.0 reject the scope, and
-    /// then record a restore of all keys.
+    /// Sends the request, and repeats it without the query parameters in `scope` if it is rejected. Releases before
+    /// 0.5.0 reject these parameters, and record the repeated request as a restore of all keys.
     private static func post(_ path: String, _ client: CommandClient, scope: String) async throws(CommandFailure)
         -> ServerResponse
     {
@@ -104,8 +105,8 @@ struct RestoreFloor {
         }
     }
 
-    /// Raises one partition's versions, and concurrently probes for a full disk. The probe is needed because a slow
-    /// request fails only after every node has tried it, and does not report the cause.
+    /// Raises one partition's versions, and concurrently probes for a full disk. Without the probe, a request on a full
+    /// disk would fail only after every node had tried it, and would not report the cause.
     private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
         async throws
     {

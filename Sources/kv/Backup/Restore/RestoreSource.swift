@@ -1,7 +1,8 @@
 import KVEssentials
 import KVSnapshot
 
-/// Reads the frames of a snapshot. A pipe can be read only once, unless its remainder is spooled to a temporary file.
+/// Reads the frames (batches of records) of a snapshot. A pipe can be read only once, unless its remainder is spooled
+/// to a temporary file.
 final class RestoreSource {
     private final class Feed {
         let input: SnapshotInput
@@ -17,7 +18,8 @@ final class RestoreSource {
     private let feed: Feed
     private let directory: String
     private var reader: SnapshotReader
-    /// The last frame that was read from the pipe, and the reader's state after it.
+    /// The point to which a spooled pipe rewinds: the last frame that was read from the pipe, and the reader's state
+    /// after that frame.
     private var start: (frame: [SnapshotRecord], reader: SnapshotReader)?
     private var pending: [SnapshotRecord]?
 

@@ -11,7 +11,7 @@ struct RestoreTarget: Sendable {
         let version: KVProtocols.Version
     }
 
-    /// A key to delete, without its value.
+    /// A key that exists in the target and is to be deleted. Only a hash of its value is kept in memory.
     struct Obsolete: Sendable {
         let key: Key
         let version: KVProtocols.Version
@@ -28,14 +28,14 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// The first cluster level whose nodes accept expiry times and pause a Redis database during a restore.
+    /// The first cluster version whose nodes accept absolute expiry times and pause a Redis database during a restore.
     static let fullRestoreLevel: Int = 9
     private static let concurrency: Int = 32
 
     let client: CommandClient
     let store: StoreClient
     let name: String
-    /// The cluster's backup capabilities; `nil` below cluster level 8.
+    /// The cluster's backup capabilities; `nil` below cluster version 8.
     let support: BackupSupport?
     let temporaryDirectory: String
     let options: TargetOptions
@@ -101,7 +101,7 @@ struct RestoreTarget: Sendable {
     }
 
     /// Deletes a key, unless it has been written since it was listed.
-    /// - Returns: `false` if the key was kept for that reason.
+    /// - Returns: `false` if the key was kept because of such a write.
     func delete(_ stored: Obsolete) async throws -> Bool {
         let key: String = stored.key.description
         var version: KVProtocols.Version = stored.version
@@ -123,7 +123,8 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// Sends a put that passes through the cluster's checks, but never writes.
+    /// Sends a put that passes through the cluster's checks, but never writes, because its version condition cannot be
+    /// met.
     /// - Throws: the reason why a real put would fail.
     private func probe(_ key: String, length: Int = 1) async throws(StoreError) {
         let impossible = KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
@@ -184,8 +185,9 @@ struct RestoreTarget: Sendable {
         return responses
     }
 
-    /// Like `map`, but passes each result to `done`. After an error, the requests in flight still finish and reach
-    /// `done`, so that counts stay accurate.
+    /// Runs a request for each item, several at a time, and then passes the results to `done` in the order of the
+    /// items. After an error, the requests in flight still finish and their results reach `done`, so that counts stay
+    /// accurate.
     static func each<Item: Sendable, Response: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Response, done: (Item, Response) -> Void
     ) async throws {

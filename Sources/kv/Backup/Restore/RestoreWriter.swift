@@ -2,7 +2,8 @@ import KVProtocols
 import KVServer
 import KVSnapshot
 
-/// Writes the records of a snapshot, and updates the index for each record that the target will not have.
+/// Writes the records of a snapshot to the target cluster. If the target will not end up with a record, the writer
+/// removes the record from the `SnapshotIndex` or marks it as ignored, so that the final comparison does not expect it.
 final class RestoreWriter {
     var counts = RestoreCounts()
     private let survey: SnapshotSurvey
@@ -20,8 +21,8 @@ final class RestoreWriter {
 
     func endProgress() { bar.end() }
 
-    /// Writes a frame with one request per key, because transactions have lower limits, and older clusters do not
-    /// support them.
+    /// Writes a batch of snapshot records with one request per key, because transactions have lower limits, and older
+    /// clusters do not support them.
     /// - Parameter redis: `nil` while a pipe is streamed. Streaming ends at the first Redis record.
     func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
         let now: UInt64 = WallClock.milliseconds()
@@ -36,7 +37,7 @@ final class RestoreWriter {
             } else if record?.role == .deduplication {
                 replies.append(entry)
             } else if let record, record.role == .root, redis?.paused.contains(record.database) == true {
-                // Writing the root ends the pause, so it is written last.
+                // Writing the root would end the database's pause, so `RedisRestore.resumeAll` writes it at the end.
                 counts.written += 1
                 survey.index.remove(entry.key)
             } else {
@@ -53,8 +54,8 @@ final class RestoreWriter {
         bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
     }
 
-    /// Writes the deduplication records that are absent. A listener's existing record is never replaced, because
-    /// reverting it could apply a resent batch twice.
+    /// Writes the deduplication records of Redis listeners that the target does not have. An existing record is never
+    /// replaced, because reverting it could make the leader apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
         let keeping = ImportWriter(
             store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
@@ -90,7 +91,8 @@ final class RestoreWriter {
         survey.index.ignore(entry.key)
         guard let record = RedisRecord(entry) else { return }
         if record.role == .structure { counts.corrupt.insert(record.database) }
-        // Treat the key as extra, so that it is deleted. Its old value may need pages that are about to be deleted.
+        // Remove the key from the index, so that `--replace` deletes it from the target. Its old value may refer to
+        // pages that are about to be deleted.
         if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }
     }
 }

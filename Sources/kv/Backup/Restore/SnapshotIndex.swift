@@ -1,7 +1,8 @@
 import KVProtocols
 
-/// Hashes of the value that the target should hold for each key of a snapshot. The hash seed differs in each process,
-/// so running the command again resolves a collision.
+/// An in-memory index for comparing the target cluster with a snapshot. For each key of the snapshot, it stores hashes
+/// of the key and of the value that the target should hold. The hash seed differs in each process, so running the
+/// command again resolves a collision.
 struct SnapshotIndex {
     enum Comparison {
         case same, different, extra
@@ -35,7 +36,7 @@ struct SnapshotIndex {
     mutating func ignore(_ key: Key) { items[key.bytes.hashValue]?.isIgnored = true }
     func isStructure(_ key: Key) -> Bool { items[key.bytes.hashValue]?.isStructure == true }
 
-    /// Marks every key as missing until it is compared.
+    /// Starts a new scan of the target. Every key counts as missing until it is passed to `compare`.
     mutating func beginScan() { scan &+= 1 }
 
     mutating func compare(_ stored: ImportEntry) -> Comparison {

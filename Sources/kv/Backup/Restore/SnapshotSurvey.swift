@@ -47,14 +47,14 @@ final class SnapshotSurvey {
         [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
     }
 
-    /// Whether writes that are newer than the snapshot are expected. A restore of lost partitions runs alongside
-    /// clients that have written since the recovery, and keeps their writes.
+    /// Whether the target is expected to have writes that are newer than the snapshot. After lost partitions have been
+    /// recovered, clients can write to them before and during their restore, and the restore keeps those writes.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
 
-    /// The longest common prefix of all live keys; `nil` if there are none. A token that may write these keys may also
-    /// list the prefix.
+    /// The longest common prefix of all live keys; `nil` if there are no such keys. The restore lists only this prefix,
+    /// because a token that may write these keys may also list it.
     var commonPrefix: [UInt8]? {
         guard var bytes = commonPrefixBytes else { return nil }
         while !isUTF8(bytes) { bytes.removeLast() }

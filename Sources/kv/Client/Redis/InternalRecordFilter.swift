@@ -8,8 +8,8 @@ struct InternalRecordOptions: ParsableArguments {
         help: "Treat the internal records of Redis databases as ordinary keys. Changing them can corrupt a database.")
     var isRaw: Bool = false
 
-    /// Whether a command that reads the prefix omits internal records. A prefix such as `{jobs}!p/` selects them
-    /// explicitly.
+    /// Whether a command that reads the keys with this prefix omits internal records. It does not if the prefix selects
+    /// them explicitly, as `{jobs}!p/` does.
     func hides(under prefix: String?) -> Bool { !isRaw && RedisRecordName.mayCoverDatabases(prefix ?? "") }
 }
 
@@ -44,7 +44,8 @@ struct InternalRecordFilter: Sendable {
         return visible
     }
 
-    /// Counts by listing, because the server's count cannot skip a range.
+    /// Counts the keys that are not internal records. It lists them, because the server's count cannot skip the range
+    /// of internal records.
     func count(_ prefix: String?, in range: RangeOptions? = nil) async throws -> Int {
         let progress: ProgressBar = ProgressBar()
         defer { progress.end() }

@@ -46,7 +46,7 @@ struct PrefixDeletion {
 
     private func count(hasDatabases: Bool) async throws -> Int {
         guard hasDatabases else { return try await request(prefix).delete(all: prefix.isEmpty, dryRun: true) }
-        // This request finds nothing, but checks the token's permissions.
+        // No ordinary key has this prefix. The request only checks the token's permissions.
         _ = try await request(prefix + "\u{10FFFF}").delete(all: false, dryRun: true)
         return try await InternalRecordFilter(reader: reader).count(prefix)
     }
@@ -55,7 +55,8 @@ struct PrefixDeletion {
         do {
             guard try await ignoringNoQuorum({ try await databases.hasPages(database) }) == true else { return }
         } catch let failure as CommandFailure where failure.status == 403 {
-            // The token may not list the pages, so only the scan of the values below can find large collections.
+            // The token has no permission to list the pages, so only the scan of the values below can find large
+            // collections.
         }
         var count: Int = 0
         defer { deleted += count }
@@ -65,8 +66,8 @@ struct PrefixDeletion {
         }
     }
 
-    /// Deletes a whole database. The Redis keys go before the internal records, so that an interruption leaves no
-    /// collection without its pages.
+    /// Deletes a whole database. The Redis keys are deleted before the internal records, so that an interruption leaves
+    /// no collection without its pages.
     private mutating func delete(database: String) async throws {
         deleted += try await request(database).delete(
             all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))

@@ -3,8 +3,8 @@ import KVDocuments
 
 /// Finds Redis databases by their records, because the HTTP API has no notion of them.
 struct RedisDatabases: Sendable {
-    /// How many bytes of each value a listing returns. This covers the header of a collection's head record, unless its
-    /// key was truncated.
+    /// How many bytes of each value a listing returns. This covers the header of a collection's head record, unless the
+    /// Redis key was too long and is stored in truncated form.
     private static let previewBytes: Int = 64
 
     let reader: KeyReader
@@ -38,12 +38,13 @@ struct RedisDatabases: Sendable {
         return isFound
     }
 
-    /// The databases whose hash tags start with the prefix.
+    /// Returns the databases whose hash tags (`{NAME}`) start with the prefix.
     func covered(by prefix: String) async throws -> [String] {
         guard RedisRecordName.mayCoverDatabases(prefix) else { return [] }
         if RedisRecordName(prefix) != nil { return try await exists(prefix) ? [prefix] : [] }
         var found: [String] = []
-        // The server skips the keys that the delimiter groups, so this does not read the internal records.
+        // With this delimiter, the server returns one common prefix for each database's internal records, and does not
+        // read the records themselves.
         try await reader.scan(prefix.isEmpty ? "{" : prefix, [("delimiter", "}!")]) { page in
             for group in page.prefixes {
                 guard let database = RedisRecordName(group)?.database, group == database + "!" else { continue }
@@ -54,14 +55,16 @@ struct RedisDatabases: Sendable {
         return found
     }
 
-    /// Visits the keys of the collections that have pages, until `body` returns `false`.
+    /// Visits the keys of the collections that are large enough to be stored in separate page records, until `body`
+    /// returns `false`.
     func largeCollections(_ prefix: String, after start: String? = nil, _ body: (String) async throws -> Bool)
         async throws
     {
         try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in
             for entry in page.keys where RedisRecordName(entry.key)?.space != nil {
                 guard var value = entry.bytes, RedisRecordValue.hasEnvelope(value) else { continue }
-                // The value of a truncated key starts with the full key.
+                // A "#" can mark a truncated key. The value of such a key starts with the full key, so the preview may
+                // be too short.
                 if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
                 if RedisRecordValue.tree(ofHead: value) != nil, try await !body(entry.key) { return false }
             }

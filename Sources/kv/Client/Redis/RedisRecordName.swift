@@ -1,5 +1,6 @@
-/// A key or prefix that starts like the records of a Redis database, as in docs/maintainers/redis-internals.md.
-/// Applications may use such hash tags too, so most names do not prove that there is a database.
+/// A key or prefix that starts like the records of a Redis database, with a hash tag `{NAME}`. See
+/// docs/maintainers/redis-internals.md for the format. HTTP clients may use such hash tags too, so most matching names
+/// do not prove that a database exists.
 struct RedisRecordName: Hashable, Sendable {
     enum Section: String, CaseIterable, Sendable {
         case deduplication = "!d/"
@@ -43,7 +44,8 @@ struct RedisRecordName: Hashable, Sendable {
         }
     }
 
-    /// Whether the name contains the random numbers of an internal record, which no application would choose.
+    /// Whether the name has the hexadecimal IDs of an internal record, which no application would choose for its own
+    /// keys.
     var isGenerated: Bool {
         let lengths: [ClosedRange<Int>] =
             switch section {
@@ -68,7 +70,8 @@ struct RedisRecordName: Hashable, Sendable {
         return (tree, number)
     }
 
-    /// `{NAME}SPACE/`, if the name has the form of a Redis key.
+    /// The prefix `{NAME}SPACE/`, if the name has the form of a Redis key. A *space* holds the keys of one numbered
+    /// database, as chosen with SELECT.
     var space: String? {
         let digits: ArraySlice<UInt8> = rest.prefix(while: Self.isHexadecimal)
         guard rest.dropFirst(digits.count).first == UInt8(ascii: "/") else { return nil }

@@ -7,13 +7,15 @@ import KVRedisCommands
 /// Decodes the values of Redis databases. A binary that was built without the Redis package trait recognizes no
 /// collections.
 enum RedisRecordValue {
-    /// Whether the value has the header of a collection or an internal record.
+    /// Whether the value starts with the header (*envelope*) that marks a collection or an internal record of a Redis
+    /// database.
     static func hasEnvelope(_ value: [UInt8]) -> Bool {
         value.first == 0xFF && value[1...].starts(with: "kvredis".utf8)
     }
 
     #if Redis
-    /// The ID of the tree that holds a collection's pages; `nil` if it has no pages.
+    /// Returns the ID of the B-tree whose pages hold a collection's elements; `nil` if the collection has no pages.
+    /// `value` is the collection's head record, which is stored under its key.
     static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.tree(ofHead: value) }
 
     static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? {
@@ -21,19 +23,19 @@ enum RedisRecordValue {
         return StoredLinks.reclaimTask(tree: tree, head: Key(unchecked: Array(head.utf8)), in: layout)
     }
 
-    /// Whether a root is corrupt, or marks a restore that is in progress.
+    /// Whether a database's root record is corrupt, or marks a restore that is in progress.
     static func isUnusableRoot(_ root: [UInt8], of name: RedisRecordName) -> Bool {
         layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) } == nil
     }
 
-    /// Whether Redis clients see a key in a database with this root.
+    /// Whether Redis clients can see the key, given its database's root record.
     static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool {
         layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) }?.contains(Array((name.space ?? "").utf8))
             == true
     }
 
-    /// The contribution of a head record or page to its tree's balance, a checksum that adds up to 0 if the tree is
-    /// complete.
+    /// Returns the contribution (`share`) of a head record or page to its tree's *balance*. The balance is a checksum:
+    /// the contributions add up to 0 if the tree is complete.
     static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
         if let page = name.page { return (page.tree, StoredLinks.balance(ofPage: page.number, value) ?? 1) }
         return tree(ofHead: value).map { ($0, StoredLinks.balance(ofHead: value) ?? 1) }

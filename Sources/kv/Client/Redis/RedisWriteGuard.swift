@@ -3,8 +3,8 @@ import KVClient
 import KVDocuments
 import KVProtocols
 
-/// Keeps the writes of key commands from corrupting a Redis database, or leaking the pages of a collection. It sends
-/// requests only for keys that are named like the records of a database.
+/// Keeps the CLI's writes from corrupting a Redis database, or from leaking the page records that hold the elements of
+/// a large collection. It sends requests only for keys that are named like the records of a database.
 struct RedisWriteGuard: Sendable {
     let reader: KeyReader
 
@@ -42,7 +42,7 @@ struct RedisWriteGuard: Sendable {
         }
     }
 
-    /// Deletes a collection that has pages, and leaves a task for its database's leader to reclaim them.
+    /// Deletes a collection that has pages, and writes a task that makes the database's leader delete those pages.
     /// - Returns: `false` if the key is not such a collection or has another version, in which case nothing was
     ///   deleted.
     func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
@@ -66,7 +66,7 @@ struct RedisWriteGuard: Sendable {
             guard let entry = try await reader.get(key) else { return nil }
             return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
         } catch let failure as CommandFailure where ["storage_failed", "damaged"].contains(failure.problemCode) {
-            // Allow the write, because nothing else can replace a record that has no intact replica.
+            // Allow the write, because overwriting is the only way to replace a record that has no intact replica.
             return nil
         }
     }
