@@ -1,12 +1,12 @@
 /// A message for subscribers, which is delivered once the group commit that produced it is durable.
 package enum Publication: Sendable {
     case message(channel: Bytes, Bytes)
-    /// A keyspace event. Its channel names are built only on delivery, because one command can emit hundreds of
+    /// A keyspace event. The names of its channels are built only on delivery, because one command can emit hundreds of
     /// thousands of events.
     case event(String, key: Bytes, database: Int, channels: EventClasses)
 
-    /// The memory limit for the publications of a group commit, and for the publications that await delivery. Further
-    /// events are dropped, so that they never make a command fail.
+    /// The memory limit for the publications of a group commit, and for the publications that await delivery. Keyspace
+    /// events beyond the limit are dropped, so that they never make a command fail.
     package static let maximumBytes: Int = 64 << 20
 
     /// Whether a channel or pattern starts with the prefix of the keyspace event channels.

@@ -3,7 +3,7 @@ struct ScanOptions {
     /// The maximum COUNT. The option is only a hint, so a larger value is clamped.
     private static let maximumCount: Int64 = 10_000
 
-    /// Where the previous call ended; `nil` at the start.
+    /// The position at which the previous call stopped; `nil` at the start of an iteration.
     let position: Bytes?
     private(set) var pattern: Glob?
     private(set) var count = 10
@@ -11,9 +11,10 @@ struct ScanOptions {
     private let scope: Bytes
     private let budget: RequestBudget
 
+    /// Parses the arguments.
     /// - Parameters:
     ///   - arguments: the cursor and the options.
-    ///   - key: the collection, or `nil` for SCAN, which alone accepts TYPE.
+    ///   - key: the collection's key, or `nil` for SCAN. Only SCAN accepts TYPE.
     init(_ arguments: ArraySlice<Bytes>, key: Bytes?, _ context: CommandContext) throws {
         guard let cursor = arguments.first.flatMap({ UInt64($0.text) }) else { throw CommandError("invalid cursor") }
         // Tag each position with its database and key, so that a cursor of another iteration cannot make this iteration
@@ -41,7 +42,8 @@ struct ScanOptions {
 
     func matches(_ name: Bytes) throws -> Bool { try pattern?.matches(name, within: budget) ?? true }
 
-    /// - Parameter next: where to continue; `nil` at the end.
+    /// Builds the reply, which consists of the next cursor and the items.
+    /// - Parameter next: the position at which the next call continues; `nil` at the end of the iteration.
     func reply(_ items: [Reply], next: Bytes?, _ context: CommandContext) -> Reply {
         .array([.text(String(context.environment.cursors.cursor(for: next.map { scope + $0 }))), .array(items)])
     }

@@ -1,10 +1,10 @@
-/// The channels on which Redis Sentinel reports events. Clients reconnect to the addresses published there, so only a
-/// listener may publish to these channels.
+/// The channels on which Redis Sentinel reports events. Clients reconnect to the addresses published there, so only the
+/// server's own Redis listeners may publish to these channels.
 package enum SentinelChannel {
     package static let switchMaster = Array("+switch-master".utf8)
 
-    /// The events whose names start with `+` or `-`. Sentinel's other events have names that an application may already
-    /// use.
+    /// The reserved channels: those of Sentinel's events whose names start with `+` or `-`. The other events are not
+    /// reserved, because an application may already use their names.
     private static let all = Set(
         """
         +switch-master +reset-master +slave +sentinel -dup-sentinel +sdown -sdown +odown -odown +new-epoch +tilt -tilt \

@@ -1,4 +1,5 @@
-/// Commands for the connection and the server. The commands that have a handler also work inside scripts.
+/// Commands for the connection and the server. The commands that have a handler here also work inside scripts. Those
+/// with a `nil` handler are run by the listener, which holds the client's connection.
 enum SessionCommands {
     static let transactions = [
         Command("multi", 1, .noScript, nil),

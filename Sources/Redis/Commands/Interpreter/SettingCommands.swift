@@ -1,5 +1,5 @@
-/// The parts of CONFIG that run at the leader, because the setting belongs to the database. Only listeners send these
-/// commands, so they are not in `CommandTable`.
+/// The parts of CONFIG that run at the leader, because `notify-keyspace-events` is stored in the database. Only
+/// listeners send these commands, on behalf of their clients, so the commands are not in `CommandTable`.
 package enum SettingCommands {
     /// CONFIG GET. The arguments are the names and values of the listener's own settings, which are included in the
     /// reply.
@@ -14,7 +14,8 @@ package enum SettingCommands {
         return .ok
     }
 
-    /// The command that the arguments call, if they are valid for it.
+    /// Returns the command that the arguments name; `nil` if there is no such command, or the number of arguments is
+    /// wrong.
     package static func resolve(_ arguments: [Bytes]) -> Command? {
         [get, set].first { command in
             arguments.first?.elementsEqual(command.name.utf8) == true

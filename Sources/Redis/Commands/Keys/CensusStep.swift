@@ -1,10 +1,12 @@
 import KVProtocols
 
-/// A numbered database's line in INFO. Keys are counted, but their expiry is estimated from a sample.
+/// The key statistics of one numbered database, as INFO reports them. All keys are counted, but the expiry statistics
+/// are estimated from a sample.
 package struct KeyCount: Hashable, Sendable {
     package var keys: Int = 0
     package var expiring: Int = 0
-    /// The sum of the expiring keys' remaining milliseconds. Distant expiry times would overflow an integer.
+    /// The sum of the expiring keys' TTLs, in milliseconds. It is a `Double`, because distant expiry times would
+    /// overflow an integer.
     var totalLifetime: Double = 0
 
     package init() {}
@@ -20,8 +22,9 @@ package struct KeyCount: Hashable, Sendable {
 
 /// One short step of the scan that counts the keys of all numbered databases. Since cluster level 9.
 ///
-/// A listener requests a step as DBSIZE with a resume position that starts with NUL, which no stored key contains and
-/// no client can set. The NUL is followed by the database number and the position in that database.
+/// A listener requests a step by sending DBSIZE with a resume position that starts with NUL. No stored key contains
+/// NUL, and no client can set such a position. The NUL is followed by the database number and the position in that
+/// database.
 package struct CensusStep {
     package static let start: Bytes = [0, 0]
     private static let sampledKeys: Int = 64
@@ -37,7 +40,8 @@ package struct CensusStep {
     static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
 
     init(_ context: CommandContext) throws {
-        // A scan before the new leader has passed its barrier would make all other commands wait for the barrier.
+        // Scans wait for a barrier, which shows that a new leader's replica has every committed key. A scan before that
+        // barrier has completed would make all other commands wait for it too.
         guard context.keyspace.allowsBlindWrites else { throw CommandError("the leader is not ready to count keys") }
         let position: Bytes = context.resumePosition ?? []
         var database: Int = Int(position.dropFirst().first ?? 0)
@@ -61,8 +65,9 @@ package struct CensusStep {
         }
         var (sampled, lifetimes): (Int, [Double]) = (0, [])
         let start: Int = records.readBytes
-        // Values may be large, so a larger sample is read only if the values read so far suggest that it fits the byte
-        // limit. Each sample is spread evenly over the keys.
+        // Values may be large, so the sample grows in stages: one key, every eighth key, and then all keys of `sample`.
+        // The next stage is read only if the values read so far suggest that it fits the byte limit. Each stage is
+        // spread evenly over the keys.
         for step in [sampledKeys, 8, 1] {
             let part: [Key] = stride(from: 0, to: size, by: step).map { sample[$0] }
             guard (records.readBytes - start) * part.count <= sampledBytes * sampled else { break }

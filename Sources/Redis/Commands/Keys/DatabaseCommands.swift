@@ -24,7 +24,7 @@ enum DatabaseCommands {
         for number in 0..<CommandLimits.databases where number == database ?? number {
             try context.keyspace.flush(number)
         }
-        // Only scripts receive replies that are not encoded.
+        // Record the flushes of scripts. Only scripts receive replies that are not encoded.
         if !context.encodesReplies { context.scriptFlushes.insert(database) }
         return .ok
     }

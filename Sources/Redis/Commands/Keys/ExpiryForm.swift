@@ -5,6 +5,7 @@ enum ExpiryForm {
     case unixSeconds
     case unixMilliseconds
 
+    /// Returns `nil` if the option is not EX, PX, EXAT or PXAT.
     /// - Parameter option: an option of SET or GETEX, in lower case.
     init?(option: String) {
         switch option {
@@ -36,7 +37,8 @@ enum ExpiryForm {
         return try deadline(time, of: arguments, now: now)
     }
 
-    /// The inverse of `deadline`, rounded to the nearest unit.
+    /// Converts an expiry time in milliseconds since 1970 to this form, rounded to the nearest unit. This is the
+    /// inverse of `deadline`.
     func time(until deadline: UInt64, now: UInt64) -> Int64 {
         let milliseconds = Int64(clamping: isRelative ? deadline - min(now, deadline) : deadline)
         return milliseconds / scale + (2 * (milliseconds % scale) >= scale ? 1 : 0)

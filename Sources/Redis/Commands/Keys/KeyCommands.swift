@@ -29,7 +29,7 @@ enum KeyCommands {
         .count(try arguments.dropFirst().count(where: context.contains))
     }
 
-    /// Returns whether the key moved.
+    /// Renames the key, and returns whether it was renamed.
     private static func rename(_ key: Bytes, to target: Bytes, replacing: Bool, _ context: CommandContext) throws
         -> Bool
     {

@@ -2,13 +2,15 @@
 /// of tombstones costs as much as a page of live keys.
 enum KeyWalk {
     static let pageSize = 1_000
-    /// The page limit for one step of a command that can continue later, and for one call of SCAN.
+    /// The page limit for one call of SCAN, and for one step of a command that can continue in a later group commit.
     static let pagesPerStep = 10
     /// The page limit for a command that must finish in one group commit.
     static let maximumPages = 200
 
-    /// Visits the keys page by page. A standalone command visits one step's keys and continues later.
-    /// - Parameter prefix: most keys without this prefix are skipped.
+    /// Passes the keys to `visit`, page by page. Outside a transaction or script, the command visits only one step's
+    /// keys and continues later.
+    /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but `visit` may still receive
+    ///   some.
     static func visitAll(prefix: Bytes = [], _ context: CommandContext, _ visit: ([Bytes]) throws -> Void) throws {
         var position = context.resumePosition
         let allowance = ReadAllowance(context)
@@ -28,7 +30,8 @@ enum KeyWalk {
         context.continueLater(at: position)
     }
 
-    /// Signals when a step that reads values must stop early, so that it does not reach the read limit.
+    /// A quarter of the limit on read bytes. A step that reads values stops early when it has spent this allowance, so
+    /// that it does not reach the limit.
     struct ReadAllowance {
         private let records: RecordSet
         private let end: Int

@@ -48,7 +48,8 @@ struct RandomKey {
         return group.keys
     }
 
-    /// One page of the keys that share their first `depth` bytes with `first`. A shorter key forms its own branch.
+    /// Returns the first page of a branch, and whether that page is the whole branch. The branch consists of the keys
+    /// that share their first `depth` bytes with `first`. A key shorter than `depth` forms a branch of its own.
     private mutating func group(from first: Key, depth: Int) throws -> (keys: [Key], isComplete: Bool) {
         guard first.bytes.count >= depth else { return ([first], true) }
         let prefix = Array(first.bytes.prefix(depth))
@@ -56,8 +57,8 @@ struct RandomKey {
         return ([first] + page.keys.prefix { $0.hasPrefix(prefix) }, page.reach?.hasPrefix(prefix) != true)
     }
 
-    /// Among the keys that share their first `depth` bytes with `first`, the lowest key for each value of the next
-    /// byte.
+    /// Returns the first key of each child branch. Among the keys that share their first `depth` bytes with `first`,
+    /// that is the lowest key for each value of the next byte.
     private mutating func branches(from first: Key, depth: Int) throws -> [Key] {
         let prefix = Array(first.bytes.prefix(depth))
         var (branches, last) = ([first], first)
@@ -68,19 +69,19 @@ struct RandomKey {
         return branches
     }
 
-    /// A valid key, at least `key`, that sorts after almost all keys that share their first `depth + 1` bytes with
-    /// `key`.
+    /// Returns a key after which a scan can continue to skip the branch of `key`. The result is a valid key, is at
+    /// least `key`, and sorts after almost all keys that share their first `depth + 1` bytes with `key`.
     private static func end(ofBranch key: Key, depth: Int) -> Key {
         guard key.bytes.count > depth else { return key }
         var bytes = Array(key.bytes[...depth])
-        // Completes a split character with the highest bytes that UTF-8 allows.
+        // If the prefix ends inside a UTF-8 character, complete the character with the highest valid bytes.
         for _ in key.bytes[(depth + 1)...].prefix(while: { $0 & 0xC0 == 0x80 }) {
             bytes.append(bytes.last == 0xED ? 0x9F : bytes.last == 0xF4 ? 0x8F : 0xBF)
         }
         return max(key, (try? Key(validating: bytes + "\u{10FFFF}".utf8)) ?? key)
     }
 
-    /// The next live key; `nil` if it lacks the prefix or the limit on scans is reached.
+    /// Returns the next live key; `nil` if that key lacks the prefix, or the limit on scans is reached.
     private mutating func next(after start: Key?, prefix: Bytes) throws -> Key? {
         var (position, limit) = (start, 1)
         while remainingScans > 0 {

@@ -1,5 +1,6 @@
-/// Builds a reply whose length depends on stored data. For a client, each value is encoded immediately, because a short
-/// element takes about ten times as much memory as a `Reply`.
+/// Builds a reply whose length depends on stored data. If the reply goes to a client rather than a script, each value
+/// is encoded immediately, because a short element takes about ten times as much memory in a `Reply` as it does when
+/// encoded.
 struct AggregateReply {
     enum Kind {
         case array
@@ -47,7 +48,7 @@ struct AggregateReply {
         value.write(to: &output, as: version)
         appended += 1
         try CommandAbort.checkReply(size: output.count)
-        // A growing array has spare capacity.
+        // Charge 50% extra, because a growing array has spare capacity.
         try budget.hold((output.count - before) * 3 / 2)
     }
 

@@ -40,22 +40,24 @@ package struct CommandError: Error, Hashable, Sendable {
 /// this error.
 package struct CommandAbort: Error, Hashable, Sendable {
     package let error: CommandError
-    /// Whether the command has exceeded a limit on writes. Those limits are lower on a full disk.
+    /// Whether the cause is an exceeded limit on writes. The limits on writes are lower on a full disk.
     package private(set) var exceedsWrites = false
 
     package init(_ error: CommandError) { self.error = error }
 
-    /// An error for an oversized argument or value. It aborts the whole transaction, because Redis would accept the
-    /// value, so a client does not expect only this command to fail.
+    /// An error for an oversized argument or value. The error aborts the whole transaction: Redis would accept the
+    /// value, so clients do not expect a transaction in which only this command has failed.
     package static func tooLarge(_ text: String) -> CommandAbort {
         CommandAbort(CommandError("\(text); nothing was changed"))
     }
 
+    /// An error for a command that exceeds a resource limit.
     /// - Parameter excess: the text that follows "the command" in the message.
     package static func overLimit(_ excess: String) -> CommandAbort {
         CommandAbort(CommandError("the command \(excess); nothing was changed. Split it into smaller commands"))
     }
 
+    /// An error for a command that exceeds a limit on writes.
     /// - Parameter limit: the exceeded limit, including its unit.
     static func overWriteLimit(_ limit: String) -> CommandAbort {
         var abort = overLimit("writes more than \(limit)")

@@ -4,7 +4,7 @@ extension Bytes {
         appendDecimal(integer)
     }
 
-    /// Formats a number as the shortest text that parses back to it, as Redis 7.2 prints scores.
+    /// Formats a number as the shortest text that parses back to the same number, as Redis 7.2 prints scores.
     package init(double: Double) {
         if let whole = Int64(exactly: double), whole.magnitude < 100_000_000_000_000_000 {
             self = whole == 0 && double.sign == .minus ? Array("-0".utf8) : Bytes(integer: whole)
@@ -43,8 +43,8 @@ extension Bytes {
         return Int64(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
 
-    /// The bytes parsed as a floating-point number. `inf` is valid, but not NaN or a number that overflows or
-    /// underflows to zero.
+    /// The bytes parsed as a floating-point number. `inf` is valid. The result is `nil` for NaN, and for a number that
+    /// overflows or that underflows to zero.
     package var asDouble: Double? {
         guard count <= 5_120, !contains(0), let number = Double(text), !number.isNaN else { return nil }
         if number == 0 {
@@ -54,12 +54,14 @@ extension Bytes {
         return number.isInfinite && !contains(where: { $0 | 0x20 == UInt8(ascii: "i") }) ? nil : number
     }
 
+    /// Parses the bytes as an integer.
     /// - Throws: `error` if the bytes are not an integer.
     package func integer(or error: @autoclosure () -> CommandError = .notAnInteger) throws -> Int64 {
         guard let number = asInteger else { throw error() }
         return number
     }
 
+    /// Parses the bytes as a floating-point number.
     /// - Throws: `error` if the bytes are not a number.
     package func double(or error: @autoclosure () -> CommandError = .notAFloat) throws -> Double {
         guard let number = asDouble else { throw error() }

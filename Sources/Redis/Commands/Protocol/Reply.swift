@@ -62,7 +62,7 @@ package enum Reply: Hashable, Sendable {
         return output
     }
 
-    /// Appends the wire form.
+    /// Appends the reply's wire encoding to `output`.
     package func write(to output: inout Bytes, as version: ProtocolVersion) {
         let isRESP3 = version == .resp3
         switch self {

@@ -10,6 +10,7 @@ package struct Script: Sendable {
     /// Flags about eviction, stale replicas and Redis Cluster, none of which exist here.
     private static let ignoredFlags: Set = ["allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
 
+    /// Parses the shebang, if there is one.
     /// - Throws: `CommandError` if the shebang is invalid.
     init(_ text: Bytes, digest: Bytes) throws {
         self.digest = digest

@@ -77,8 +77,9 @@ enum ScriptCommands {
         }
     }
 
-    /// Looks up a script by its digest. The record decides whether a script exists, because the `ScriptEngine`'s cache
-    /// does not see SCRIPT FLUSH or rollbacks. A corrupt record is treated as missing, so that clients replace it.
+    /// Looks up a script by its digest. The stored record decides whether a script exists, because the `ScriptEngine`'s
+    /// cache does not see SCRIPT FLUSH or rollbacks. A corrupt record is treated as missing, so that clients send the
+    /// script again.
     private static func stored(_ name: Bytes, _ context: CommandContext) throws -> Script? {
         guard name.count == 40 else { return nil }
         let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }

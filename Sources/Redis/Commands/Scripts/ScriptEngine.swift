@@ -5,11 +5,12 @@ package protocol ScriptEngine: AnyObject {
     /// The script with this digest, if it is still cached in compiled form.
     func cached(_ digest: Bytes) -> Script?
 
+    /// Compiles the script.
     /// - Throws: `CommandError` if the script has a syntax error.
     func compile(_ script: Script, in context: CommandContext) throws
 
-    /// Compiles the script if necessary, and runs it. An error in the script is returned as the reply, because the
-    /// script's earlier writes remain. Errors that `ScriptRun.call` throws are rethrown.
+    /// Compiles the script if necessary, and runs it. An error in the script is returned as the reply rather than
+    /// thrown, because the script's earlier writes must be kept. Errors that `ScriptRun.call` throws are rethrown.
     func run(_ run: ScriptRun) throws -> Reply
 }
 
@@ -40,7 +41,7 @@ package struct ScriptRun {
         return try context.call(command, arguments)
     }
 
-    /// The reply to `redis.acl_check_cmd`.
+    /// Returns the reply to `redis.acl_check_cmd`: whether the script may run the command.
     package func checkPermission(_ arguments: [Bytes]) -> Reply {
         guard let command = CommandTable.command(named: arguments.first ?? []) else {
             return .failure("ERR Invalid command passed to redis.acl_check_cmd()")
@@ -48,7 +49,7 @@ package struct ScriptRun {
         return .boolean(context.mayWrite || !command.flags.contains(.write))
     }
 
-    /// Runs the script, and undoes its changes to the context, such as a SELECT.
+    /// Runs the script, and then restores the context's settings, such as the database that the script has selected.
     func perform(with engine: any ScriptEngine) throws -> Reply {
         let saved = (context.database, context.version, context.mayWrite, context.isStandalone)
         let encodesReplies = context.encodesReplies

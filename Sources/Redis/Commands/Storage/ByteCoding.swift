@@ -28,7 +28,7 @@ extension Bytes {
     }
 }
 
-/// Reads the output of the `append` methods. Any input is safe.
+/// Reads the output of the `append` methods of `Bytes`. Malformed input throws `MalformedBytes` and never crashes.
 package struct ByteReader {
     private let bytes: Bytes
     package private(set) var offset: Int
@@ -84,7 +84,7 @@ package struct ByteReader {
         return bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[range])) }
     }
 
-    /// Returns the offsets of the skipped bytes.
+    /// Skips `length` bytes, and returns their offsets.
     @discardableResult
     package mutating func skip(_ length: Int) throws -> Range<Int> {
         guard length >= 0, length <= remaining else { throw MalformedBytes() }

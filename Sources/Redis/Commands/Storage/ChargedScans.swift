@@ -1,6 +1,7 @@
 import KVProtocols
 
-/// Runs the scans of one group commit. It charges them to the budget, and reads a range of deleted keys only once.
+/// Runs the scans of one group commit, and charges their work to the request's budget. A page that contains only
+/// deleted keys is cached, so that it is read only once.
 struct ChargedScans {
     private struct Request: Hashable {
         let prefix: Bytes
@@ -8,10 +9,11 @@ struct ChargedScans {
         let limit: Int
     }
 
-    /// For each scan that found no live key, the last key that it examined.
+    /// The end of each page that had no live key, which is the last key that the scan examined.
     private var emptyPages: [Request: Key] = [:]
 
-    /// Like `RecordSource.scan`.
+    /// Scans one page, like `RecordSource.scan`. In the result, `reach` is the last key examined, or `nil` at the end
+    /// of the prefix.
     mutating func page(
         prefix: Bytes, after: Key?, limit: Int, from source: any RecordSource, budget: RequestBudget
     ) throws -> (keys: [Key], reach: Key?) {
@@ -23,7 +25,7 @@ struct ChargedScans {
             try budget.spend(page.keys.count * Work.read)
             return page
         }
-        // A page that is neither full nor the last has skipped the maximum number of deleted keys.
+        // If a page is neither full nor the last, the scan has skipped the maximum number of deleted keys.
         try budget.spend((page.keys.count < limit ? KeyScan.maximumEntries(forLimit: limit) : limit) * Work.read)
         if page.keys.isEmpty {
             try budget.keep(Footprint.record + 2 * reach.bytes.count)

@@ -28,7 +28,7 @@ package enum Envelope {
 
     package static func header(_ kind: Kind) -> Bytes { header(kind: kind.rawValue) }
 
-    /// A reader positioned after the header.
+    /// Checks the header, and returns a reader that is positioned after it.
     /// - Throws: `MalformedBytes` for another kind or format.
     package static func open(_ bytes: Bytes, as kind: Kind) throws -> ByteReader {
         var reader = try open(bytes)
@@ -39,7 +39,7 @@ package enum Envelope {
     static func header(kind: UInt8) -> Bytes { magic + [format, kind] }
     static func isPresent(in bytes: Bytes) -> Bool { bytes.first == 0xFF && bytes.starts(with: magic) }
 
-    /// A reader positioned at the kind.
+    /// Checks the magic bytes and the format, and returns a reader that is positioned at the kind.
     static func open(_ bytes: Bytes) throws -> ByteReader {
         var reader = ByteReader(bytes, offset: magic.count)
         guard isPresent(in: bytes), try reader.byte() == format else { throw MalformedBytes() }
@@ -47,7 +47,8 @@ package enum Envelope {
     }
 }
 
-/// The value of a Redis key: a string, or the head of a collection.
+/// The value of a Redis key: a string, or the head of a collection. A head is the record that holds a collection's
+/// counts and root nodes. The other nodes are separate records, called pages.
 package struct Entry: Hashable, Sendable {
     package var type: ValueType
     /// The string itself, or the root nodes of a collection.
@@ -60,8 +61,9 @@ package struct Entry: Hashable, Sendable {
     package var tree: UInt64 = 0
     /// The number of records under the tree ID.
     package var pageCount = 0
-    /// The due time of the reclaim task for the collection's expiry, which identifies that task; 0 if there is none. It
-    /// cannot be derived from `expiresAt`, which a restore shifts slightly.
+    /// The due time of the reclaim task that deletes the collection's pages after its expiry; 0 if there is no such
+    /// task. The time identifies the task. It cannot be derived from `expiresAt`, because a restore shifts `expiresAt`
+    /// slightly.
     var expiryTaskDue: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
@@ -70,6 +72,7 @@ package struct Entry: Hashable, Sendable {
         self.expiresAt = expiresAt
     }
 
+    /// Decodes a record.
     /// - Throws: `MalformedBytes`.
     package init(stored: RecordSet.Value) throws {
         self.init(payload: stored.bytes, expiresAt: stored.expiresAt)
@@ -87,14 +90,16 @@ package struct Entry: Hashable, Sendable {
         payload = try reader.take(reader.remaining)
     }
 
-    /// Extracts the full key from the record of a truncated key.
+    /// Extracts the full Redis key from a record's value. The value contains it if the key was too long and is stored
+    /// in truncated form.
     package static func key(in stored: Bytes) throws -> Bytes {
         var reader = try Envelope.open(stored)
         try reader.skip(1)
         return try reader.sized()
     }
 
-    /// - Parameter fullKey: the full key, if its stored form is truncated.
+    /// Encodes the entry as a record.
+    /// - Parameter fullKey: the full Redis key, if its stored form is truncated.
     func stored(fullKey: Bytes?) -> RecordSet.Value {
         if type == .string, fullKey == nil, !Envelope.isPresent(in: payload) {
             return RecordSet.Value(payload, expiresAt: expiresAt)

@@ -1,10 +1,10 @@
 import KVProtocols
 
-/// The keys of a database's records. They share a hash tag, and therefore a partition. This format is permanent;
-/// docs/maintainers/redis-internals.md specifies it.
+/// Builds the keys of a database's records. The keys share a hash tag, and therefore a partition. This format is
+/// permanent; docs/maintainers/redis-internals.md specifies it.
 package struct KeyLayout: Hashable, Sendable {
-    /// The maximum length of an escaped Redis key. Even with the longest database name and space, the stored key then
-    /// stays within `Key.maximumLength`.
+    /// The maximum length of an escaped Redis key. Even with the longest database name and space ID, the stored key
+    /// then stays within `Key.maximumLength`.
     private static let maximumEscapedLength = 400
     private static let truncationMarker = Array("%#".utf8)
 
@@ -20,8 +20,8 @@ package struct KeyLayout: Hashable, Sendable {
 
     package var root: Key { key("!root") }
 
-    /// The prefix of the keys in a space, which holds one numbered database. The initial spaces are 0 to 15, and later
-    /// spaces have random IDs.
+    /// The prefix of the keys in a space. A space is the key range that holds one numbered database. The initial spaces
+    /// have the IDs 0 to 15, and later spaces have random IDs.
     package func space(_ space: UInt64) -> Bytes {
         prefix + "\(String(space, radix: space < 16 ? 10 : 16))/".utf8
     }
@@ -35,7 +35,8 @@ package struct KeyLayout: Hashable, Sendable {
 
     package func scripts(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
 
-    /// The key of a sender's deduplication record. Parts 1 and higher are the record's continuations.
+    /// The key of the deduplication record of the listener with the ID `sender`. Parts 1 and higher are the record's
+    /// continuations.
     package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
     package var deduplicationRecords: Bytes { prefix + "!d/".utf8 }
@@ -50,8 +51,8 @@ package struct KeyLayout: Hashable, Sendable {
 
     // MARK: Redis keys
 
-    /// Appends the stored form of a Redis key to the prefix of its space.
-    /// - Returns: the stored key, and whether it was truncated, in which case its value must hold the full key.
+    /// Builds the stored key for a Redis key: the prefix of its space, followed by the escaped key.
+    /// - Returns: the stored key, and whether it was truncated. The record's value must then hold the full Redis key.
     static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isTruncated: Bool) {
         var bytes = Bytes()
         bytes.reserveCapacity(space.count + min(key.count, maximumEscapedLength))
@@ -76,8 +77,8 @@ package struct KeyLayout: Hashable, Sendable {
         return (Key(unchecked: bytes[..<cut] + truncationMarker + SHA256.hexadecimal(key).utf8), true)
     }
 
-    /// Decodes the part of a stored key after its space into the Redis key. Returns `nil` if the key was truncated or
-    /// is not escaped correctly.
+    /// Decodes the part of a stored key that follows the prefix of its space, and returns the Redis key. Returns `nil`
+    /// if the key was truncated or is not escaped correctly.
     package static func unescaped(_ stored: ArraySlice<UInt8>) -> Bytes? {
         guard stored.contains(UInt8(ascii: "%")) else { return Array(stored) }
         var (key, rest) = (Bytes(), stored)

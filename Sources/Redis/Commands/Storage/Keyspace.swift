@@ -1,27 +1,33 @@
 import KVProtocols
 
-/// Redis keys and their entries, on top of a group commit's records. Database numbers must be below
+/// Reads and writes Redis keys and their entries, on top of a group commit's records. Database numbers must be below
 /// `CommandLimits.databases`.
+///
+/// Each numbered database is stored in a *space*, a key range that the `Root` record assigns to it. A collection is
+/// stored as a *head* under its key and, if it is large, as a *tree* of pages. docs/maintainers/redis-internals.md
+/// specifies the format.
 package final class Keyspace {
     package let records: RecordSet
     package let layout: KeyLayout
-    /// The source of IDs, stamps and random replies.
+    /// The random generator for IDs, stamps and random replies.
     package var random: SplitMix64
-    /// The stamp of the pages that this group commit writes.
+    /// The random stamp of the pages that this group commit writes. A page's parent holds the stamp too, which
+    /// validates the page.
     package let stamp: UInt64
     /// The cluster level, which decides the formats that may be written.
     package var level: Int = ClusterLevel.newest
-    /// Whether this group commit runs for a full disk, which accepts only deletes. Each request must then finish with
-    /// `UnrecordedGarbage(replacingTasksOf:)`.
+    /// Whether this group commit runs on a full disk, which accepts only deletes. The caller must then call
+    /// `UnrecordedGarbage(replacingTasksOf:)` at the end of each request.
     package var isFullDiskMode = false
     /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
     package var storesTasksOnFullDisk = false
-    /// Whether the leader's replica has every committed record. A write that replaces a plain string or nothing then
-    /// needs no comparison: at worst, a corrupt backend hides a collection, whose pages are not reclaimed.
+    /// Whether a write that replaces a plain string or creates a key may skip comparing the old record. This requires
+    /// that the leader's replica has every committed record. At worst, a corrupt backend then hides a collection, whose
+    /// pages are not reclaimed.
     package var allowsBlindWrites: Bool = false
     /// The ID of the write set that is waiting for disk space, if there is one.
     package var pendingWriteSet: UInt64?
-    /// The trees that become garbage if this group commit succeeds.
+    /// The trees that become garbage if this group commit succeeds, and whose reclaim tasks a full disk cannot store.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// The earliest due time of the reclaim tasks that were written, in milliseconds since 1970.
     package private(set) var earliestTaskDue: UInt64?
@@ -32,9 +38,10 @@ package final class Keyspace {
     /// Whether any client may be subscribed. If not, keyspace events are not collected.
     package var hasSubscribers: Bool = false
     package var outbox: Outbox = Outbox()
-    /// The scripts that were used, and would expire too soon.
+    /// The keys of the scripts that were used and whose TTL needs renewal.
     package internal(set) var scriptsToRenew: Set<Key> = []
-    /// The event classes of the root that was parsed last. Every access to a key parses the root if it has changed.
+    /// The enabled classes of keyspace events, from the root that was parsed last. They are current, because every
+    /// access to a key parses the root again if it has changed.
     private var eventClasses: EventClasses = []
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
@@ -53,6 +60,7 @@ package final class Keyspace {
 
     // MARK: Entries
 
+    /// Returns the key's entry; `nil` if the key does not exist.
     /// - Throws: `CommandError` if the stored value is corrupt.
     package func get(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let stored = try records.get(storedKey(key, in: database)) else { return nil }
@@ -66,8 +74,8 @@ package final class Keyspace {
     }
 
     /// Replaces the key's entry. The pages of a replaced collection are reclaimed, unless the new entry has the same
-    /// tree. An expired entry, or an empty collection other than a stream, deletes the key.
-    /// - Parameter isAlwaysNew: reports the `new` event even if the key exists, as RENAME and COPY do in Redis.
+    /// tree. If the new entry has expired, or is an empty collection other than a stream, the key is deleted instead.
+    /// - Parameter isAlwaysNew: emits the `new` event even if the key exists, as RENAME and COPY do in Redis.
     package func put(_ key: Bytes, _ entry: Entry, in database: Int, isAlwaysNew: Bool = false) throws {
         let (name, isTruncated) = try name(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
@@ -103,7 +111,8 @@ package final class Keyspace {
         return try delete(name)
     }
 
-    /// Removes the key but not its pages. The caller must `put` the entry under another key.
+    /// Removes the key and returns its entry, without reclaiming the entry's pages. The caller must `put` the entry
+    /// under another key.
     package func take(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let entry = try get(key, in: database) else { return nil }
         let name = try storedKey(key, in: database)
@@ -125,15 +134,17 @@ package final class Keyspace {
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
             + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
             + (level < ClusterLevel.largeRedisValues ? "; values above max_value_bytes need `kv upgrade finish`" : "")
-        // Redis rejects such a length too, and continues the transaction.
+        // Redis rejects such a length too, but continues the transaction, so this error must not abort it.
         if length > CommandLimits.redisStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)
     }
 
     package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try name(of: key, in: database).key }
 
-    /// The next keys of a database in stored order, from at most about `limit` records.
-    /// - Parameter prefix: most keys without this prefix are skipped. The caller must still filter.
+    /// Returns the next Redis keys of a database, in the order of their stored keys. It examines at most about `limit`
+    /// records.
+    /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but the caller must still
+    ///   filter.
     /// - Returns: the keys, and in `reach` the position at which to continue, or `nil` at the end. The position stays
     ///   valid across FLUSHDB and SWAPDB.
     package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
@@ -148,7 +159,7 @@ package final class Keyspace {
         let allowance = records.readBytes + records.limits.readBytes / 8
         for name in page.keys {
             if let key = try key(at: name, in: space) { keys.append(key) }
-            // A truncated key is read with its value, so a full page could exceed the limit on reads.
+            // Recovering a truncated key requires reading its value, so a full page could exceed the limit on reads.
             if records.readBytes > allowance {
                 reach = name
                 break
@@ -157,8 +168,8 @@ package final class Keyspace {
         return (keys, reach.map { Array($0.bytes.dropFirst(space.count)) })
     }
 
-    /// The Redis key of a record, or `nil` if there is none: a record written over HTTP may have a key that no Redis
-    /// key maps to.
+    /// Returns the Redis key for a stored key, or `nil` if there is none. A record written over HTTP may have a key to
+    /// which no Redis key maps.
     func key(at name: Key, in space: Bytes) throws -> Bytes? {
         let key =
             try KeyLayout.unescaped(name.bytes[space.count...])
@@ -190,7 +201,7 @@ package final class Keyspace {
 
     // MARK: Reclaiming
 
-    /// The entry at a stored key, if it is a readable collection.
+    /// Returns the entry at a stored key, if it is the head of a collection and can be decoded.
     func head(at name: Key) throws -> Entry? {
         guard let stored = try records.get(name), Envelope.isPresent(in: stored.bytes) else { return nil }
         try budget.spend(Work.copying(stored.bytes.count))
@@ -232,8 +243,8 @@ package final class Keyspace {
         if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
     }
 
-    /// Returns the due reclaim tasks for trees that were scheduled on a full disk since the last call, including tasks
-    /// that were rolled back.
+    /// Returns the tree reclaim tasks that were scheduled as immediately due on a full disk since the last call, and
+    /// clears that list. The result includes tasks that were rolled back.
     func takeNewTreeTasks() -> [ReclaimTask] {
         defer { newTreeTasks = [] }
         return newTreeTasks
@@ -241,8 +252,8 @@ package final class Keyspace {
 
     // MARK: The root
 
-    /// Reads the root into `initialRoot`, and must be called before any write. Returns the root's version if the root
-    /// is a `WriteSetMarker`.
+    /// Reads the root into `initialRoot`. Call this before any write.
+    /// - Returns: the root's version if the root is a `WriteSetMarker`, and otherwise `nil`.
     package func loadRoot() throws -> Version? {
         initialRoot = try records.get(layout.root)?.bytes
         return initialRoot.flatMap(WriteSetMarker.init(stored:)) == nil ? nil : try records.version(of: layout.root)

@@ -11,7 +11,7 @@ package struct CommandLimits: Hashable, Sendable {
     /// The default of Redis's `proto-max-bulk-len`.
     static let redisStringBytes = 512 << 20
 
-    /// The limits of a transaction record.
+    /// The limits on the writes of one transaction of the store.
     static let transactionRecords: Int = 5_000
     static let transactionBytes: Int = 16 << 20
     /// The upper bound of `valueBytes`. A transaction must hold both a value and the reply that returns the value.
@@ -21,18 +21,18 @@ package struct CommandLimits: Hashable, Sendable {
     package var valueBytes = 1 << 20
     /// The size at which a collection's head or page is split. Not part of the stored format.
     package var pageBytes = 2 << 10
-    /// The limits on writes. The defaults fit one transaction, and the executor raises them when it can use a
-    /// `WriteSet`.
+    /// The limits on writes. The defaults fit one transaction of the store, and the executor raises them when it can
+    /// use a `WriteSet`.
     package var writtenRecords = transactionRecords
     package var writtenBytes = transactionBytes
-    /// The maximum reply size of a request that writes, because that reply is stored in a deduplication record. A pop
-    /// of the longest element must fit.
+    /// The maximum reply size of a request that writes. It is limited because that reply is stored in a deduplication
+    /// record, but it must be large enough for a pop of the longest element.
     package var storedReplyBytes: Int = 9 << 20
     /// The maximum number of keys read. The pages of a collection count only towards `readBytes`.
     package var readRecords = 25_000
     package var readBytes = 128 << 20
-    /// The limits of a `RequestBudget`. The work is in the units of `Work`, and the memory excludes the arguments and
-    /// Lua's heap.
+    /// The limits of a `RequestBudget`. The work limit is in the units of `Work`. The memory limit excludes the
+    /// arguments and Lua's heap.
     package var work = 4_000_000_000
     package var memoryBytes = 256 << 20
 

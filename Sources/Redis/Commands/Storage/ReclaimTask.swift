@@ -1,8 +1,8 @@
 import KVProtocols
 
-/// A record that marks the records under a prefix as garbage, now or when their collection expires. It is written in
-/// the transaction that makes them garbage. Garbage is never inferred from a missing record, because a restore may not
-/// have written that record yet.
+/// A record that marks the records under a prefix as garbage, either immediately or when their collection expires. The
+/// task is written in the transaction that makes those records garbage. Garbage is never inferred from a missing
+/// record, because a restore may not have written that record yet.
 struct ReclaimTask: Hashable {
     enum Kind: UInt8 {
         case tree = 0
@@ -15,7 +15,7 @@ struct ReclaimTask: Hashable {
     var id: UInt64
     /// When the task is due, in milliseconds since 1970.
     var due: UInt64 = 0
-    /// The stored key of a tree's head.
+    /// For a tree, the stored key of the collection's head, which refers to the tree. Otherwise empty.
     var owner: Bytes = []
 
     init(_ kind: Kind, id: UInt64, due: UInt64 = 0, owner: Bytes = []) {

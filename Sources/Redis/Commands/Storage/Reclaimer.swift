@@ -1,20 +1,21 @@
 import KVProtocols
 
-/// Deletes the records that reclaim tasks refer to, in bounded steps. Its position is only an optimization: a new
-/// `Reclaimer` finds the same garbage, except for `UnrecordedGarbage`.
+/// Deletes the records that reclaim tasks refer to, in bounded steps. Its position in the task queue is only an
+/// optimization: a new `Reclaimer` finds the same garbage, except for `UnrecordedGarbage`.
 package struct Reclaimer {
     private static let stepRecords = 500
     private static let stepBytes = 2 << 20
     private static let stepScans = 40
 
-    /// The key up to which tasks are finished or deleted.
+    /// The position in the task queue: all tasks up to this key have been processed or deleted. `nil` before the first
+    /// task.
     private var lastTask: Key?
-    /// The task in progress, and the key up to which its records are deleted.
+    /// The key of the task in progress, and in `reach` the key up to which its records are deleted.
     private var progress: (task: Key, reach: Key)?
 
     package var unrecorded = UnrecordedGarbage()
 
-    /// When the next task may be due, in milliseconds since 1970. It is valid after a step that left no work.
+    /// When the next task may be due, in milliseconds since 1970. It is valid after `step` has returned false.
     package private(set) var nextDue: UInt64?
 
     package init() {}
@@ -26,7 +27,8 @@ package struct Reclaimer {
     /// `Reclaimer` too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
         guard try !keyspace.isBeingRestored() else {
-            // A restore may write a task before the task's owner, and may put former garbage back in use.
+            // A restore may write a task before the head that refers to the task's records, and may put former garbage
+            // back in use.
             self = Reclaimer()
             return false
         }
@@ -35,7 +37,8 @@ package struct Reclaimer {
             return true
         }
         let hasMore = try workOnQueue(in: keyspace)
-        // The collections of a flushed database get tasks of their own.
+        // Deleting a flushed database schedules a task for each of its collections, which a full disk may be unable to
+        // store.
         unrecorded = try UnrecordedGarbage(replacingTasksOf: keyspace)
         return hasMore
     }
@@ -69,7 +72,7 @@ package struct Reclaimer {
         if lastTask == nil, let due = next.flatMap({ ReclaimTask.due(of: $0, in: layout) }) {
             nextDue = min(nextDue ?? .max, due)
         }
-        // Deleting a space adds tasks for its collections.
+        // Deleting the records of a flushed database adds tasks for its collections, and those tasks may be due.
         return lastTask != nil || keyspace.earliestTaskDue.map { $0 <= records.now } == true
     }
 
@@ -77,10 +80,10 @@ package struct Reclaimer {
         records.touchedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
     }
 
-    /// Processes the task at `key`. Returns whether the pass can move on to the next task.
+    /// Processes the task at `key`. Returns false if the task needs another step, and true if the next task can start.
     private mutating func work(on key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
-        // A record that is not a task may be user data, or have a later format.
+        // Skip a record that does not decode as a task, because it may be user data or have a later format.
         guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
         switch try classify(task, in: keyspace) {
         case .obsolete: break
@@ -117,16 +120,16 @@ package struct Reclaimer {
         case early(until: UInt64)
     }
 
-    /// Checks whether a task's records are really garbage. A restore can bring back their owner, or shift the owner's
-    /// expiry.
+    /// Checks whether a task's records are really garbage. A restore can bring back the head or root that refers to
+    /// them, or shift the head's expiry.
     private func classify(_ task: ReclaimTask, in keyspace: Keyspace) throws -> TaskStatus {
         switch task.kind {
         case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
-        // A write set deletes its own parts, or writes this task again when it is aborted.
+        // A pending write set deletes its parts itself, or writes this task again when it is aborted.
         case .writeSet: return task.id == keyspace.pendingWriteSet ? .obsolete : .garbage
         case .tree:
-            // A tree without an owner was abandoned before any head referred to it.
+            // A task that names no head is for a tree that was abandoned before any head referred to it.
             if task.owner.isEmpty { return .garbage }
             guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
                 return .obsolete

@@ -1,13 +1,14 @@
 import KVProtocols
 
 /// The leader's replica of the partition. The replica may be stale, so a record read from it is not trusted until a
-/// transaction has compared the record. Errors pass through the interpreter unchanged.
+/// transaction has compared the record's version. The source's errors pass through the command interpreter unchanged.
 package protocol RecordSource: AnyObject {
-    /// Reads the records for a prefix of `keys`: at least one, and all unless the records are large. Tombstones and
-    /// expired records may be included.
+    /// Reads the records of the first few `keys`: at least one, and all of them unless the records are large.
+    /// Tombstones and expired records may be included.
     func read(_ keys: [Key]) throws -> [Record?]
-    /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
-    /// end. A page may be empty although more keys follow.
+    /// Returns up to `limit` live keys that have the prefix and follow `after`, in ascending order. In the result,
+    /// `reach` is the last key examined, after which the next scan continues, or `nil` at the end. A page may be empty
+    /// although more keys follow.
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
     /// Called periodically, before the group commit's work reaches `total`. Throwing interrupts the group commit.
     func willWork(total: Int) throws
@@ -18,6 +19,8 @@ extension RecordSource {
 }
 
 /// The records that a group commit has read and written. Reads see earlier writes, and the time does not advance.
+///
+/// To *compare* a record is to make the group commit's transaction conditional on the version that was read.
 package final class RecordSet {
     package struct Value: Hashable, Sendable {
         package var bytes: Bytes
@@ -97,8 +100,8 @@ package final class RecordSet {
         return slots[index].value
     }
 
-    /// Reads a record that another record validates, such as a page whose stamp is in its parent. The record is
-    /// compared only if `isExpected` rejects it, and the result is then `nil`.
+    /// Reads a record that another record validates, such as a page whose stamp is in its parent. If `isExpected`
+    /// accepts the value, the record is not compared. Otherwise it is compared, and the result is `nil`.
     package func get(_ key: Key, isExpected: (Bytes) -> Bool) throws -> Bytes? {
         let index = try load(key)
         if let bytes = slots[index].value?.bytes, isExpected(bytes) { return bytes }
@@ -137,9 +140,9 @@ package final class RecordSet {
         indices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
     }
 
-    /// Compares a record that has expired but is still stored, so that the store reports the expiry before the record
-    /// is overwritten. Use this only for a key that is about to be written, so that the limit on writes also bounds
-    /// these comparisons.
+    /// Adds a record to the comparisons if it has expired but is still stored, so that the store reports the expiry
+    /// before the record is overwritten. Use this only for a key that is about to be written, so that the limit on
+    /// writes also bounds these comparisons.
     func compareIfExpired(_ key: Key) throws {
         let index: Int = try load(key)
         guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten,
@@ -282,13 +285,13 @@ package final class RecordSet {
         budget.beginRequest()
     }
 
-    /// Starts a single command. It replaces the previous command's savepoint.
+    /// Starts a single command. Its savepoint replaces that of the previous command.
     package func beginCommand() {
         commandSavepoint = undo.count
         budget.beginCommand()
     }
 
-    /// Discards the writes since `beginCommand`. Reads remain, because the reply depends on them.
+    /// Discards the writes since `beginCommand`. The comparisons remain, because the reply depends on the reads.
     package func rollBackCommand() { rollBack(to: commandSavepoint) }
 
     /// Discards the writes since `beginNextRequest`.

@@ -1,10 +1,11 @@
-/// The work and memory of one command, transaction or script. Both are charged before they are used, and are counted
-/// instead of measured, so that a request has the same result on every node and in every simulation.
+/// Limits the work and memory of one command, transaction or script. Both are charged before they are used. They are
+/// counted instead of measured, so that a request has the same result on every node and in every simulation.
 ///
 /// Records, pages, tree items, scans and replies are charged where they are created. A command charges only for its own
 /// loops and copies.
 package final class RequestBudget {
-    /// The units of work between reports to the source. Reporting at intervals keeps a charge as cheap as an addition.
+    /// The units of work between calls to `RecordSource.willWork`. Reporting at intervals keeps a charge as cheap as an
+    /// addition.
     private static let reportInterval = 100_000
 
     private let source: any RecordSource
@@ -32,7 +33,8 @@ package final class RequestBudget {
 
     /// Charges work.
     /// - Parameter units: see `Work`.
-    /// - Throws: `CommandAbort` beyond the limit, or the source's interruption.
+    /// - Throws: `CommandAbort` if the limit is exceeded, or the error with which the source interrupts the group
+    ///   commit.
     @inline(__always)
     package func spend(_ units: Int) throws {
         work += units
@@ -54,7 +56,7 @@ package final class RequestBudget {
 
     // MARK: Memory
 
-    /// Lowers the limit for the current request.
+    /// Lowers the memory limit for the current request.
     package func limitMemory(to bytes: Int) { memoryLimit = bytes }
 
     /// Charges memory until the next command starts.
@@ -63,10 +65,11 @@ package final class RequestBudget {
         guard keptBytes + heldBytes <= memoryLimit else { throw CommandAbort.tooMuchMemory(limit: memoryLimit) }
     }
 
-    /// Charges for an element that the command collects, with its slots in two arrays or a hash table.
+    /// Charges memory for an element that the command collects, including the element's slots in two arrays or a hash
+    /// table. The charge lasts until the next command starts.
     func hold(element: Bytes) throws { try hold(Footprint.slots + Footprint.of(element)) }
 
-    /// Charges memory until the request ends. A negative number releases that much.
+    /// Charges memory until the request ends. A negative number releases that many bytes.
     func keep(_ bytes: Int) throws {
         keptBytes += bytes
         try hold(0)
@@ -113,7 +116,7 @@ enum Work {
     static func sending(_ bytes: Int) -> Int { 2 * bytes }
     /// Running a loop that handles each byte separately.
     static func examining(_ bytes: Int) -> Int { 2 * bytes }
-    /// Matching a pattern. Each step compares one of its elements, which takes several branches.
+    /// Matching a pattern. Each step compares one element of the pattern, which takes several branches.
     static func matching(_ steps: Int) -> Int { 10 * steps }
     static func digesting(_ bytes: Int) -> Int { 8 * bytes }
 }

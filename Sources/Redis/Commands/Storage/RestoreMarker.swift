@@ -1,10 +1,10 @@
-/// Replaces the root while a restore writes a database's records. Every group commit and reclaim step compares the
-/// root, so one that started before the marker was written cannot succeed afterwards.
+/// A marker that replaces the root record while a restore writes a database's records. Every group commit and reclaim
+/// step compares the root, so none that started before the marker was written can succeed afterwards.
 package struct RestoreMarker: Hashable, Sendable {
     /// The header of a root with no numbered databases, which older releases reject as corrupt.
     private static let header: Bytes = Envelope.header(.root) + [0]
 
-    /// The restore's ID. Runs with the same ID can resume each other.
+    /// The restore's ID. A run of the restore command can resume an earlier run that has the same restore ID.
     package let job: UInt64
     /// A random ID for each run of the restore command.
     package let run: UInt64

@@ -1,6 +1,6 @@
 import KVProtocols
 
-/// The trees of collections that were deleted on a full disk, which has no space for their reclaim tasks. The list
+/// The page trees of collections that were deleted on a full disk, which has no space for their reclaim tasks. The list
 /// exists only in the leader's memory until the `Reclaimer` can write the tasks.
 package struct UnrecordedGarbage {
     private static let pageSize = 1_000
@@ -11,8 +11,8 @@ package struct UnrecordedGarbage {
 
     package init() {}
 
-    /// Removes the reclaim tasks that the current request has written for trees. It deletes as many of the trees' pages
-    /// as the request's write limit allows, and remembers the trees that have pages left.
+    /// Removes the reclaim tasks that the current request has written for trees. Instead, it deletes as many of the
+    /// trees' pages as the request's write limit allows, and remembers the trees that have pages left.
     package init(replacingTasksOf keyspace: Keyspace) throws {
         let (records, layout) = (keyspace.records, keyspace.layout)
         var remainingScans = Self.maximumScans

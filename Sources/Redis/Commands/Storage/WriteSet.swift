@@ -1,11 +1,11 @@
 import KVProtocols
 
-/// Writes that do not fit into one transaction. They are divided into steps. Each step is stored as parts under `!w/`
-/// until its own transaction applies it.
+/// Writes that do not fit into one transaction. They are divided into steps, each of which is applied by a separate
+/// transaction. Until then, a step is stored under `!w/` in one or more records, called parts.
 package struct WriteSet {
     package typealias Write = (key: Key, value: RecordSet.Value?)
 
-    /// A part that cannot be read or decoded.
+    /// The error for a part that cannot be read or decoded.
     package struct CorruptPart: Error {
         package let key: Key
         /// The version of the part's record; `nil` if the record is absent.
@@ -26,7 +26,7 @@ package struct WriteSet {
     private var steps: [Step] = []
 
     /// Divides the writes into steps. Deletes come first, because a full disk accepts them and they free space for the
-    /// rest. `records` and `bytes` are the limits of a step, which a single write may exceed.
+    /// other writes. `records` and `bytes` are the limits of a step, which a single write may exceed.
     package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
         self.id = id
         self.layout = layout
@@ -43,7 +43,8 @@ package struct WriteSet {
         }
     }
 
-    /// Reads the remaining steps of a marker. A part never changes, so any copy of a part is current.
+    /// Reads the steps that the marker lists as not yet applied. A part never changes, so any copy of a part is
+    /// current.
     /// - Throws: `CorruptPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         id = marker.id

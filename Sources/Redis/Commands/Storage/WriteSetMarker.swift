@@ -1,5 +1,5 @@
-/// Replaces the root while a `WriteSet` is staged or applied. Every transaction of an executor compares the root, so no
-/// unrelated transaction can succeed in between.
+/// A marker that replaces the root record while a `WriteSet` is staged or applied. Every transaction of an executor
+/// compares the root, so no unrelated transaction can succeed while the marker is stored.
 package struct WriteSetMarker: Hashable, Sendable {
     /// The header of a root with one numbered database, which older releases reject as corrupt.
     private static let header: Bytes = Envelope.header(.root) + [1]
@@ -7,10 +7,10 @@ package struct WriteSetMarker: Hashable, Sendable {
     package let id: UInt64
     /// The committed steps, starting at the first that is not yet applied. The range is empty during staging.
     package private(set) var steps: Range<Int>
-    /// The root's record, if any, which replaces the marker at the end.
+    /// The root's record, if there is one. It replaces the marker when the write set is finished.
     package var root: Bytes?
-    /// For each step with exceptions, a bitmap of the writes that later commands have superseded. An empty bitmap means
-    /// that the step was applied out of order.
+    /// The exceptions to applying all steps completely and in order, by step number. Each is a bitmap of the step's
+    /// writes that later commands have superseded. An empty bitmap means that the step was applied out of order.
     private var exceptions: [Int: Bytes] = [:]
 
     package init(id: UInt64, steps: Range<Int> = 0..<0, root: Bytes?) {
@@ -57,7 +57,8 @@ package struct WriteSetMarker: Hashable, Sendable {
         return !bits.isEmpty && (index / 8 >= bits.count || bits[index / 8] & (1 << (index % 8)) == 0)
     }
 
-    /// Drops a pending write. Store the marker in the transaction that writes or deletes that write's key.
+    /// Marks a pending write as superseded, so that it is never applied. Store the marker in the transaction that
+    /// writes or deletes that write's key.
     package mutating func supersede(write index: Int, of step: Int) {
         var bits: Bytes = exceptions[step] ?? []
         bits += repeatElement(0, count: max(index / 8 + 1 - bits.count, 0))

@@ -12,7 +12,8 @@ struct BigNatural {
     var lowWord: UInt64 { words.first ?? 0 }
     var bitWidth: Int { 64 * words.count - (words.last?.leadingZeroBitCount ?? 0) }
 
-    /// - Parameter factor: not zero.
+    /// Multiplies by `factor`, and then adds `addend`.
+    /// - Parameter factor: must not be zero.
     mutating func multiply(by factor: UInt64, adding addend: UInt64 = 0) {
         var carry = addend
         for index in words.indices {
@@ -37,7 +38,7 @@ struct BigNatural {
         if remainders != 0, lowWord & 1 == 0 { multiply(by: 1, adding: 1) }
     }
 
-    /// - Parameter number: at most `self`.
+    /// Subtracts `number`, which must be at most `self`.
     mutating func subtract(_ number: UInt64) {
         var borrow = number
         for index in words.indices {
@@ -78,7 +79,7 @@ struct BigNatural {
         return digits.reversed()
     }
 
-    /// Returns the remainder.
+    /// Divides by `divisor`, and returns the remainder.
     private mutating func divide(by divisor: UInt64) -> UInt64 {
         var remainder: UInt64 = 0
         for index in words.indices.reversed() {

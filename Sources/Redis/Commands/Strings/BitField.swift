@@ -9,9 +9,10 @@ struct BitField {
     private let width: Int
     private let offset: Int
 
+    /// Parses a field's arguments.
     /// - Parameters:
-    ///   - type: such as `i16` or `u8`.
-    ///   - position: the offset in bits, or after `#`, in multiples of the field's width.
+    ///   - type: the signedness and width, such as `i16` or `u8`.
+    ///   - position: the offset in bits. With the prefix `#`, it is in multiples of the field's width.
     init(type: Bytes, position: Bytes) throws {
         isSigned = type.first == UInt8(ascii: "i")
         guard isSigned || type.first == UInt8(ascii: "u"), let width = Array(type.dropFirst()).asInteger,
@@ -37,7 +38,8 @@ struct BitField {
     /// Reads the field. The string is treated as padded with zeros.
     func value(in string: Bytes) -> Int128 { wrapping(window(in: string) >> shift) }
 
-    /// - Parameter string: must contain `bytes`.
+    /// Writes the field.
+    /// - Parameter string: must be long enough to contain `bytes`.
     func store(_ value: Int128, in string: inout Bytes) {
         var window = window(in: string) & ~(mask << shift) | (value & mask) << shift
         for index in bytes.reversed() {

@@ -4,6 +4,7 @@ enum CardinalityEstimate {
     /// 1 / (2 ln 2).
     private static let alpha: Double = 0.721_347_520_444_481_7
 
+    /// Estimates the cardinality.
     /// - Parameter histogram: the number of registers with each value, from 0 to the largest value that a hash can
     ///   produce.
     static func count(histogram: ArraySlice<Int>, registers: Int) -> Int64 {

@@ -65,11 +65,12 @@ enum CommonSubsequence {
         return entry.payload
     }
 
-    /// Finds the matches, from the end of the strings to their start. Among equally long subsequences, it picks the
-    /// same one as Redis.
+    /// Finds the matches, from the end of the strings to their start. If several subsequences are equally long, the
+    /// result is the one that Redis returns.
     private static func matches(_ first: Bytes, _ second: Bytes) -> [Match] {
         let width = second.count + 1
-        // The cell `row * width + column` holds the result's length for prefixes of those lengths.
+        // The cell `row * width + column` holds the length of the longest common subsequence of the first `row` bytes
+        // of `first` and the first `column` bytes of `second`.
         var lengths = [UInt16](repeating: 0, count: (first.count + 1) * width)
         for row in first.indices {
             for column in second.indices {

@@ -1,4 +1,4 @@
-/// Commands that treat a string as a number. They keep its expiry.
+/// Commands that treat a string as a number. They keep the key's expiry.
 enum CounterCommands {
     static let all = [
         Command("incr", 2, .write, keys: .one) { try add(1, to: $0[1], $1) },

@@ -1,5 +1,6 @@
-/// x86's 80-bit `long double` in software, because arm64 has no `Float80` and a counter must not depend on which node
-/// is the leader. Subnormal numbers keep full precision, but the difference is not visible in 17 decimals.
+/// A software implementation of x86's 80-bit `long double`. It is needed because arm64 has no `Float80`, and a
+/// counter's value must not depend on which node is the leader. Unlike on x86, subnormal numbers keep full precision,
+/// but the difference is not visible in 17 decimals.
 struct ExtendedFloat {
     private static let maximumTextLength = 5_119
     private static let maximumExponent = 16_384 - 64
@@ -21,7 +22,7 @@ struct ExtendedFloat {
     static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
         let isOrdered = (left.exponent, left.significand) >= (right.exponent, right.significand)
         let (large, small) = isOrdered ? (left, right) : (right, left)
-        // Beyond this difference, `small` is below a quarter of the last place of `large`.
+        // If the exponents differ by more, `small` is less than a quarter of a unit in the last place of `large`.
         guard large.exponent - small.exponent <= 66 else { return large }
         var sum = BigNatural(large.significand)
         sum.shiftLeft(large.exponent - small.exponent)
@@ -104,7 +105,8 @@ extension ExtendedFloat {
         return rest.removeFirst() == UInt8(ascii: "-")
     }
 
-    /// Consumes the digits. Returns them as one integer, and how many of them follow the point.
+    /// Consumes the digits and the radix point. Returns the digits as one integer, and the number of digits after the
+    /// point; `nil` if there are no digits.
     private static func takeDigits(_ rest: inout ArraySlice<UInt8>, radix: Int) -> (BigNatural, Int)? {
         var (number, count) = (BigNatural(0), 0)
         var point: Int?

@@ -1,5 +1,6 @@
 /// The arithmetic of INCRBYFLOAT and HINCRBYFLOAT. On every CPU, the results match Redis on x86-64.
 enum FloatIncrement {
+    /// Adds `increment` to `current`, both of which are text.
     /// - Parameters:
     ///   - current: `nil` is treated as zero.
     ///   - invalidCurrent: thrown if `current` is not a number.
@@ -15,7 +16,8 @@ enum FloatIncrement {
         return sum.decimalText
     }
 
-    /// The cost of parsing a number and printing the sum. It is quadratic in the number of digits without an exponent.
+    /// The cost of parsing a number and printing the sum. The cost is quadratic in the number of digits that the number
+    /// would have if it were written without an exponent.
     static func work(for text: Bytes) -> Int {
         let maximumDigits = 10_000
         let exponent = text.suffix(maximumDigits).reversed().prefix { $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70 }
@@ -26,7 +28,7 @@ enum FloatIncrement {
         return Work.edit + digits * Work.value + digits * digits / 16
     }
 
-    /// The check that HINCRBYFLOAT makes before it reads the key.
+    /// Throws unless the increment is a finite number. HINCRBYFLOAT checks this before it reads the key.
     static func checkFinite(_ increment: Bytes) throws {
         guard let number = ExtendedFloat(parsing: increment) else { throw CommandError.notAFloat }
         guard number.isFinite else { throw CommandError("value is NaN or Infinity") }

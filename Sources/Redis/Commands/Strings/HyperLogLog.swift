@@ -1,8 +1,8 @@
-/// A HyperLogLog in the string format of Redis, so that values can be copied in both directions.
+/// A HyperLogLog in the string format of Redis, so that values can be copied to and from Redis.
 ///
-/// The header is `HYLL`, the encoding, three unused bytes, and a cached count in little-endian order whose top bit
-/// marks it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse value,
-/// see `SparseRegisters`.
+/// The header is `HYLL`, the encoding, three unused bytes, and a cached count in little-endian order. The count's top
+/// bit marks it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse
+/// value, see `SparseRegisters`.
 struct HyperLogLog {
     static let registerCount: Int = 1 << indexBits
     static let corrupt: CommandError = CommandError(code: "INVALIDOBJ", "Corrupted HLL object detected")
@@ -10,7 +10,7 @@ struct HyperLogLog {
     private static let indexBits: Int = 14
     private static let headerBytes: Int = 16
     private static let denseBytes: Int = registerCount * 6 / 8
-    /// The default of Redis's `hll-sparse-max-bytes`.
+    /// The maximum size of a sparse value: the default of Redis's `hll-sparse-max-bytes`.
     private static let sparseLimit: Int = 3_000
     private static let magic: Bytes = Array("HYLL".utf8)
 
@@ -22,6 +22,7 @@ struct HyperLogLog {
 
     init(budget: RequestBudget) { self.budget = budget }
 
+    /// Decodes a stored string.
     /// - Throws: `CommandError` unless the string is a valid HyperLogLog.
     init(_ stored: Bytes, budget: RequestBudget) throws {
         try Self.checkHeader(of: stored)
@@ -61,7 +62,7 @@ struct HyperLogLog {
         return header + (body ?? dense)
     }
 
-    /// Returns whether a register changed.
+    /// Adds an element, and returns whether a register changed.
     mutating func add(_ element: Bytes) throws -> Bool {
         try budget.spend(Work.lookup + element.count)
         let hash: UInt64 = MurmurHash.hash(element, seed: 0xADC8_3B19)
@@ -94,7 +95,8 @@ struct HyperLogLog {
 
     @discardableResult
     private mutating func raise(_ index: Int, to value: UInt8) throws -> Bool {
-        // Hashed elements rarely form runs, so this many registers would exceed `sparseLimit` bytes when encoded.
+        // Hashed elements rarely form runs, so each register takes at least a byte, and more than `sparseLimit`
+        // registers would exceed the size limit when encoded.
         if value > SparseRegisters.largestValue || sparse?.registers.count ?? 0 > Self.sparseLimit { try makeDense() }
         return sparse?.raise(index, to: value) ?? raiseDense(index, to: value)
     }

@@ -1,7 +1,8 @@
-/// The registers of a sparse HyperLogLog that are not zero.
+/// The nonzero registers of a sparse HyperLogLog.
 ///
-/// They are stored as runs that cover every register. With lengths and values reduced by one, `00LLLLLL` and
-/// `01LLLLLL LLLLLLLL` are runs of zeros, and `1VVVVVLL` is a run of another value.
+/// The encoding is a sequence of runs that cover all registers. `00LLLLLL` and `01LLLLLL LLLLLLLL` are runs of zeros,
+/// and `1VVVVVLL` is a run of another value. The L bits hold the run's length minus one, and the V bits hold its value
+/// minus one.
 struct SparseRegisters {
     typealias Register = (index: UInt16, value: UInt8)
 
@@ -12,6 +13,7 @@ struct SparseRegisters {
 
     init() {}
 
+    /// Decodes the runs.
     /// - Throws: `HyperLogLog.corrupt`.
     init(_ stored: ArraySlice<UInt8>) throws {
         var (rest, index): (ArraySlice<UInt8>, Int) = (stored, 0)
@@ -49,7 +51,7 @@ struct SparseRegisters {
         return output
     }
 
-    /// Returns whether the register changed.
+    /// Raises a register to `value` if it is lower. Returns whether the register changed.
     /// - Parameter value: from 1 to `largestValue`.
     mutating func raise(_ index: Int, to value: UInt8) -> Bool {
         var (low, high): (Int, Int) = (0, registers.count)

@@ -10,8 +10,8 @@ enum SubstringCommands {
         Command("setrange", 4, .write, keys: .one, setRange),
     ]
 
-    /// The positions from `start` through `end`, where a negative index counts from the end. Unlike in a list, an `end`
-    /// before the first position is clamped to the first position.
+    /// The positions from `start` through `end`, where a negative index counts from the end. Unlike in list commands,
+    /// an `end` before the first position is clamped to the first position.
     static func range(from start: Int64, through end: Int64, length: Int) -> Range<Int> {
         let resolve = { (index: Int64) in Int(clamping: max(index < 0 ? index + Int64(length) : index, 0)) }
         let (first, last) = (resolve(start), min(resolve(end), length - 1))

@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// A listener's blocking commands. Each command waits here, and runs again when the executor wakes it.
+/// A listener's blocking commands, such as BLPOP. Each command waits here, and runs again when the executor wakes it.
 final class BlockedCommands {
     private final class Blocked {
         var request: Request
@@ -26,7 +26,7 @@ final class BlockedCommands {
     }
 
     /// How many milliseconds beyond the timeout to keep retrying a pop whose outcome is unknown. Giving up could lose
-    /// the popped element, and these clients expect to wait.
+    /// the popped element, and clients of blocking commands expect to wait.
     private static let unknownOutcomeTimeout: UInt64 = 30_000
 
     /// The limit on the total size of one read-only token's blocked commands. The executor tracks each of their keys,
@@ -49,7 +49,7 @@ final class BlockedCommands {
         self.submit = submit
     }
 
-    /// The number of commands that have found their keys empty.
+    /// The number of commands that have blocked, which excludes those whose first attempt is still in progress.
     var count: Int { commands.values.count { $0.expiresAt != nil } }
 
     /// Starts a blocking command, and returns its ID for `cancel`.
@@ -77,8 +77,8 @@ final class BlockedCommands {
         if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
     }
 
-    /// Switches to a new session, and retries the commands that blocked in an earlier session, because the new session
-    /// has no record of them.
+    /// Switches to a new session with the executor. Commands that blocked in an earlier session are retried, because
+    /// the executor has no record of them in the new session.
     func begin(session: UInt64) {
         self.session = session
         retry { $0.session != session }
@@ -152,7 +152,8 @@ final class BlockedCommands {
             let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
             (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
             nextExpiry = min(nextExpiry, expiresAt)
-            // The response may come from a deduplication record of an earlier leader.
+            // Retry if the response is from another session: it may come from the deduplication record of an earlier
+            // leader.
             if blocked.isWoken || session != self.session { attempt(blocked) }
             return
         }

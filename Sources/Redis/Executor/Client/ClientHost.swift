@@ -7,7 +7,7 @@ package protocol ClientHost: AnyObject {
     var now: UInt64 { get }
     /// The wall-clock time in milliseconds since 1970.
     var wall: UInt64 { get }
-    /// The cluster level, as far as the node knows.
+    /// The latest cluster level that the node knows of.
     var level: Int { get }
     /// Sends a message to the database's executor. `completion` is called once, after this method has returned.
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
@@ -15,7 +15,7 @@ package protocol ClientHost: AnyObject {
     func schedule(after milliseconds: UInt64)
 }
 
-/// Why requests have no response.
+/// The reason why requests got no response.
 package enum Failure: Hashable, Sendable {
     /// The requests may take effect now, later or never.
     case uncertain
@@ -28,7 +28,7 @@ package enum Failure: Hashable, Sendable {
     case unsupported
 }
 
-/// The result of a submission: the responses to a non-empty prefix of its requests, or the failure of all requests.
+/// The result of a submission: the responses to its first requests (at least one), or the failure of all requests.
 package enum Completion: Hashable, Sendable {
     case responses([Response])
     case failed(Failure)

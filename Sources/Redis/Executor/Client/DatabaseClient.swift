@@ -1,8 +1,8 @@
 import KVOperations
 package import KVRedisCommands
 
-/// A listener's side of the protocol with its database's executor. It is shared by all connections, and confined to
-/// one thread.
+/// A Redis listener's side of the protocol with its database's executor, which runs the commands at the leader. All
+/// connections of the listener share one `DatabaseClient`. It is confined to one thread.
 package final class DatabaseClient {
     package struct Settings: Sendable {
         package var database: String
@@ -14,7 +14,8 @@ package final class DatabaseClient {
         package var timeout: UInt64
         /// The maximum value length, which can rise with the cluster level.
         package var valueBytes: Int { valueLimit() }
-        /// The size above which a message is sent in parts. It exceeds every message that cluster level 8 can serve.
+        /// The size above which a message is sent in parts. It is larger than any message that a leader at cluster
+        /// level 8 can serve.
         package var undividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
@@ -30,7 +31,7 @@ package final class DatabaseClient {
         }
     }
 
-    /// Controls a submission until its completion.
+    /// A handle with which the caller can cancel or interrupt a submission until it completes.
     package struct Handle {
         /// Stops waiting, so that the completion is never called. Writes may still take effect.
         package let cancel: () -> Void
@@ -49,7 +50,7 @@ package final class DatabaseClient {
     package private(set) lazy var census: KeyCensus = KeyCensus(messageSender) { [unowned self] in
         _ = enqueue([$0], from: ClientIdentity(), $1)
     }
-    /// The database's listeners, as of the last poll; empty if that failed.
+    /// The database's listeners, as of the last poll; empty if that poll failed.
     package private(set) var listeners: [ListenerAddress] = []
     /// Called after each poll, when `listeners` is up to date.
     package var onPoll: () -> Void = {}
@@ -60,20 +61,23 @@ package final class DatabaseClient {
     private let blocked: BlockedCommands
     private var session: UInt64 = 0
     private var receivedEvents: UInt64 = 0
-    /// The number of events received in each recent session. A poll may reach a deposed leader again, which still has
-    /// the events that were never acknowledged to it.
+    /// The number of events received in each recent session. A poll may reach a deposed leader again, which then
+    /// resends the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
-    /// See `Poll.resumesAfter`.
+    /// The end of the previous leadership, from which polls ask the next leader to continue the keyspace events. See
+    /// `Poll.resumesAfter`.
     private var resumesAfter: LeadershipEnd?
     /// When the next poll is due; `nil` while a poll is outstanding.
     private var nextPoll: UInt64? = 0
-    /// Topics to report after the next successful poll.
+    /// The topics to announce to the executor after the next successful poll.
     private var unannounced: Set<Topic> = []
-    /// The size of the topics in `unannounced`, and of the topics whose report is being retried.
+    /// The size of the topics in `unannounced`. `retriedBytes` is the size of the topics whose announcement is being
+    /// retried.
     private var unannouncedBytes: Int = 0
     private var retriedBytes: Int = 0
     private var isStopped = false
 
+    /// Creates a client.
     /// - Parameter host: must outlive the client.
     package init(host: any ClientHost, settings: Settings) {
         messageSender = MessageSender(host: host, settings: settings)
@@ -85,7 +89,7 @@ package final class DatabaseClient {
         }
     }
 
-    /// The size of the subscription changes whose report has failed, and has not succeeded since.
+    /// The size of the subscription changes whose announcement has failed, and has not succeeded since.
     package var backlogBytes: Int { unannouncedBytes + retriedBytes }
     package var blockedCount: Int { blocked.count }
     package var batches: UInt64 { reads.batches + writes.batches }
@@ -123,8 +127,8 @@ package final class DatabaseClient {
         return submission.requests.count
     }
 
-    /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
-    /// - Parameter precedesWrites: makes later writes wait for the report, for at most a third of their timeout.
+    /// Announces the subscriber counts of these topics to the executor, and keeps trying until that succeeds.
+    /// - Parameter precedesWrites: makes later writes wait for the announcement, for at most a third of their timeout.
     /// - Parameter completion: called after the first success or timeout.
     package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
         guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
@@ -166,7 +170,7 @@ package final class DatabaseClient {
         if now >= due { poll() } else { messageSender.host.schedule(after: due - now) }
     }
 
-    /// Stops polling, and fails the blocked commands. Call it repeatedly until `isIdle`.
+    /// Stops polling, and fails the blocked commands. Call this repeatedly until `isIdle` is true.
     package func stop() {
         isStopped = true
         blocked.failWaiting()
@@ -199,7 +203,8 @@ package final class DatabaseClient {
             }
             guard case .response(let bytes) = reply, let pollReply = try? PollReply(decoding: bytes) else {
                 nextPoll = messageSender.host.now + Self.pollRetryDelay
-                // `.overloaded` comes from a leader that is busy with a long request, so keep the list.
+                // `.overloaded` comes from a live leader that is busy with a long request, so keep the list of
+                // listeners.
                 if reply != .refused(.overloaded) { listeners = [] }
                 return
             }
@@ -215,10 +220,12 @@ package final class DatabaseClient {
             session = pollReply.session
             receivedEvents = earlierSessions.last { $0.id == pollReply.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
-            // The last session may have ended with undelivered events, and the new session has collected none so far.
+            // Unless it was resumed, the new session has collected no events so far, and the previous session may have
+            // ended with undelivered events.
             if !pollReply.isResumed { subscriptions.disconnectEventSubscribers(of: subscriptions.topics) }
             reportedEnd = resumesAfter
-            // Report only the current topics, which the quotas limit. A new session has no subscribers to remove.
+            // Announce only the current topics, whose number the quotas limit. Earlier unsubscribes need no
+            // announcement, because a new session starts without subscribers.
             (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
         let bytes: Int = exchange(&unannouncedBytes, with: 0)

@@ -1,6 +1,6 @@
 import KVRedisCommands
 
-/// Runs KEYS or DBSIZE in steps, between which other clients are served, and joins the replies.
+/// Runs KEYS or DBSIZE in steps, and joins their partial replies. Other clients are served between the steps.
 final class IncrementalCommand {
     typealias Enqueue = ([Request], @escaping (Completion) -> Void) -> Submission
 

@@ -8,8 +8,9 @@ extension ClusterLevel {
 
 /// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
 ///
-/// All clients of a listener share one count, and its steps are paced by their cost. So no client can make the leader
-/// do more work, however often it sends INFO. Times are in milliseconds, and costs in listed keys.
+/// All clients of a listener share one count, and its steps are paced by their cost. A client therefore cannot increase
+/// the leader's work beyond that rate, however often it sends INFO. Times are in milliseconds, and costs are in listed
+/// keys.
 package final class KeyCensus {
     typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
 
@@ -18,8 +19,8 @@ package final class KeyCensus {
     private static let burst: Int = 100_000
     /// The fixed cost of a step, for its round trip and its scans of empty databases.
     private static let stepCost: Int = 1_000
-    /// The maximum cost of a count that is repeated for each INFO. A more expensive count is cached for four times as
-    /// long as its excess cost takes at the steady rate.
+    /// The maximum cost of a count that is repeated for each INFO. The result of a more expensive count is cached. The
+    /// cache time is `cacheFactor` times as long as the cost above this limit takes at the rate `costPerMillisecond`.
     private static let uncachedCostLimit: Int = 20_000
     private static let cacheFactor: Int = 4
     /// How long INFO waits for a new count.
@@ -31,7 +32,7 @@ package final class KeyCensus {
     private var finishedCost: Int = 0
     private var current: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
     private var isStepRunning: Bool = false
-    /// When the work so far would have ended at the steady rate.
+    /// When the steps so far would have finished at the rate `costPerMillisecond`.
     private var virtualFinishTime: UInt64 = 0
     private var cachedUntil: UInt64 = 0
     private var waiters: [(until: UInt64, resume: () -> Void)] = []
@@ -41,11 +42,11 @@ package final class KeyCensus {
         self.enqueue = enqueue
     }
 
-    /// The counts for each numbered database: the last complete count, or else the keys that the first count has found
-    /// so far.
+    /// The key counts of the numbered databases, from the last complete count. Until the first count completes, these
+    /// are its partial results.
     package var counts: [KeyCount] { finished ?? current?.counts ?? [] }
 
-    /// Starts a count if one is due.
+    /// Starts a count, unless one is in progress or the last result is still cached.
     /// - Parameter completion: called when the count has finished, or earlier if the count may take long.
     package func refresh(completion: @escaping () -> Void = {}) {
         let now: UInt64 = messageSender.host.now
@@ -68,8 +69,8 @@ package final class KeyCensus {
         virtualFinishTime - min(virtualFinishTime, UInt64(Self.burst / Self.costPerMillisecond))
     }
 
-    /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, its lane schedules the
-    /// timer.
+    /// Resumes overdue waiters, and starts the next step when it is due. While a step runs, this method sets no timer,
+    /// because the `Lane` that sends the step does.
     func advance(now: UInt64) {
         guard let position = current?.position else { return }
         resume(waiters.prefix { now >= $0.until || now < nextStep }.count)

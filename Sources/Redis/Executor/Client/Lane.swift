@@ -2,16 +2,17 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Sends submissions to the executor in numbered batches, one at a time. A batch whose outcome is unknown is resent
-/// under the same number, and the executor's deduplication record makes it take effect once.
+/// Sends submissions to the executor in numbered batches, one batch at a time. A batch whose outcome is unknown is
+/// resent under the same number, and the executor's deduplication record ensures that it takes effect only once. A
+/// listener has one lane for reads and one for writes.
 final class Lane {
     private struct InFlightBatch {
         let submissions: [Submission]
         let number: UInt64
         let sentAt: UInt64
         var mode: Batch.Mode
-        /// The number of attempts that timed out. Only these attempts increase the timeout, because a lost response
-        /// stalls the lane for the whole timeout.
+        /// The number of attempts that timed out. Each of them increases the next attempt's timeout. Other failures do
+        /// not, because a lost response stalls the lane for the whole timeout.
         var timeouts: UInt64 = 0
         var isOutstanding = false
         /// Whether an attempt has ended with an unknown outcome.
@@ -26,7 +27,8 @@ final class Lane {
         /// Whether the leader has responded to a ping, but not to the batch.
         var isStuck = false
         var hasLostLeader = false
-        /// The time until which the batch's size may explain the lack of a response.
+        /// When the batch should have arrived at the slowest expected transfer rate. Until then, its size may explain
+        /// the lack of a response.
         var transferEnd: UInt64 = 0
     }
 
@@ -40,8 +42,8 @@ final class Lane {
     private static let pingDelay: UInt64 = 500
     /// How long a read must have been in flight before it is worth cancelling at the leader.
     private static let cancelDelay: UInt64 = 100
-    /// The duration from which a batch is considered slow. The client whose request ran last must then yield to the
-    /// other clients.
+    /// The duration from which a batch is considered slow. The client whose request ran last in a slow batch must yield
+    /// to the other clients.
     private static let slowBatchMilliseconds: UInt64 = 250
 
     private let messageSender: MessageSender
@@ -155,8 +157,8 @@ final class Lane {
         }
     }
 
-    /// Checks whether the leader is alive. A leader of any release rejects an empty message with `.failed`, even while
-    /// its worker thread is busy.
+    /// Pings the leader with an empty message, to check whether it is alive. A leader of any release rejects that
+    /// message with `.failed`, even while its worker thread is busy.
     private func ping() {
         attempt.hasPinged = true
         guard inFlightBatch?.submissions.allSatisfy(\.isPlain) == false else { return }
@@ -179,7 +181,8 @@ final class Lane {
             if attempt.hasLostLeader { suspect(current.submissions) }
             retryUnknown(current)
         case .refused(.full) where current.mayBeApplied:
-            // The leader runs each resend before it rejects it. That looks like progress, but must not extend the wait.
+            // The leader runs each resend before rejecting it. To a probe, that looks like progress, but it must not
+            // extend the deadline.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
             if isOverdue { abandon(current) } else { retryUnknown(current, after: Self.fullDiskDelay) }
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
@@ -197,9 +200,11 @@ final class Lane {
         }
     }
 
-    /// Records the loss of the leader against each submission, which may make the submission suspected. A suspected
-    /// write stays in its batch as an empty placeholder. The resent batch then returns the write's response if the
-    /// write was applied, and otherwise ensures that it never will be.
+    /// Counts the loss of the leader against each submission. After too many losses, a submission is suspected of
+    /// causing them, and must not run again.
+    ///
+    /// A suspected write stays in its batch as an empty placeholder. The resent batch then returns the write's response
+    /// if the write was applied, and otherwise ensures that it never will be.
     private func suspect(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
@@ -234,7 +239,7 @@ final class Lane {
             reached += 1
         }
         queue.requeue(submissions[reached...].filter { !$0.isSuspected })
-        // The executor stops after the request that fills its group commit.
+        // If the batch was cut short, the last request that ran is the one that filled the executor's group commit.
         let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
         if reached > 0, wasSlow || reached < submissions.count {
             queue.noteHeavy(submissions[reached - 1].client, wasSlow: wasSlow)

@@ -7,9 +7,9 @@ struct LaneTimeouts {
     private let isForWrites: Bool
     /// When the current series of attempts without a response began; `nil` if the last attempt got a response.
     private var failingSince: UInt64?
-    /// The time that a write needs for another attempt while the leader is overloaded; otherwise 0. With less time
-    /// left, the write would probably be in flight at its deadline, and end with an unknown outcome instead of a
-    /// rejection.
+    /// The time that a write needs for another attempt while the leader is overloaded; 0 if it is not overloaded. A
+    /// queued write fails this long before its deadline. Otherwise it would probably be in flight at the deadline, and
+    /// end with an unknown outcome instead of a rejection.
     private(set) var margin: UInt64 = 0
 
     init(timeout: UInt64, isForWrites: Bool) {
@@ -17,7 +17,8 @@ struct LaneTimeouts {
         self.isForWrites = isForWrites
     }
 
-    /// Whether the size of a message can explain the lack of a response.
+    /// Whether deadlines are extended while a large message is in transit. That applies only if the last attempt got a
+    /// response, because otherwise the message's size does not explain the delay.
     var waitsForTransfer: Bool { failingSince == nil }
 
     mutating func note(_ reply: ApplicationReply, took: UInt64, now: UInt64) {
@@ -31,7 +32,7 @@ struct LaneTimeouts {
         !isForWrites && now < (failingSince ?? now) + timeout ? submission.finalDeadline : submission.deadline
     }
 
-    /// The delay after a rejection. An overloaded leader runs a batch before rejecting it, which takes CPU time from
-    /// the flush that the leader is waiting for.
+    /// Returns the delay after a rejected attempt of the given duration. An overloaded leader runs a batch before
+    /// rejecting it, so an immediate resend would take CPU time from the flush that the leader is waiting for.
     func backoff(after took: UInt64) -> UInt64 { min(took, margin / 4) }
 }

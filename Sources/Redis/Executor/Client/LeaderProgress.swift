@@ -1,13 +1,13 @@
 import KVOperations
 import KVProtocols
 
-/// Probes whether the executor is making progress with long work, so that its clients can wait beyond their timeout.
-/// Times are in milliseconds.
+/// Probes whether the executor is making progress with long work, so that requests can wait beyond their timeout. Times
+/// are in milliseconds.
 final class LeaderProgress {
     /// The maximum time that a request waits beyond its timeout. The largest requests take minutes on the file backend.
     private static let maximumExtension: UInt64 = 1_800_000
 
-    /// When the executor last reported that it was committing a write set.
+    /// When the executor last reported that it was committing a `WriteSet`, which takes several transactions.
     private(set) var committingAt: UInt64?
     private let messageSender: MessageSender
     private var extendedUntil: UInt64 = 0

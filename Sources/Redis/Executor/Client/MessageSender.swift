@@ -6,8 +6,8 @@ import KVRedisCommands
 final class MessageSender {
     unowned let host: any ClientHost
     let settings: DatabaseClient.Settings
-    /// The IDs of cancelled waiters, which are sent with the next message. If that message is lost, the executor wakes
-    /// the waiter, and the waiter is cancelled again.
+    /// The IDs of cancelled blocking commands, which are sent with the next message. If that message is lost, the
+    /// executor eventually wakes such a command, and the listener then cancels it again.
     var cancelledWaiters: [UInt64] = []
     /// When the leader last accepted a part of a long message.
     private(set) var uploadedAt: UInt64?
@@ -40,7 +40,7 @@ final class MessageSender {
         let message: Bytes = encode(.part(part), cancelling: [])
         guard !part.isLast else { return host.call(message, timeout: timeout, completion: completion) }
         host.call(message, timeout: timeout) { [self] reply in
-            // Without its last part, the message has no effect.
+            // An unknown outcome counts as a rejection here, because the message has no effect without its last part.
             guard case .response = reply else { return completion(reply == .unknown ? .refused(.timeout) : reply) }
             uploadedAt = host.now
             part.index += 1

@@ -13,11 +13,12 @@ package struct ClientIdentity: Hashable, Sendable {
 }
 
 extension ClusterLevel {
-    /// The first level at which a batch marks the requests that were in flight when a leader failed.
+    /// The first level at which a resent batch marks the requests that were in flight when a leader failed, so that the
+    /// next leader limits their memory.
     static let cautiousResends: Int = 9
 }
 
-/// Requests of one client that run in order.
+/// A sequence of one client's requests, which run in order, together with their deadlines and completion.
 final class Submission {
     /// Common commands whose work is bounded by the size of their arguments and of one value per argument.
     private static let plainCommands: Set<String> = [
@@ -55,7 +56,8 @@ final class Submission {
 
     var isOpen: Bool { completion != nil }
 
-    /// Whether the submission is too simple to be the likely cause of a leader's failure.
+    /// Whether the submission has only simple commands with few arguments, so that it is unlikely to be the cause of a
+    /// leader's failure.
     var isPlain: Bool {
         requests.allSatisfy { request in
             let calls = request.calls
@@ -67,13 +69,14 @@ final class Submission {
         }
     }
 
-    /// Whether a long wait is explained by the submission's size, rather than by a command that may have hung the
-    /// leader.
+    /// Whether the submission has only simple commands, of any size. A long wait is then explained by its size, rather
+    /// than by a command that may have hung the leader.
     var isBulk: Bool {
         requests.allSatisfy { $0.calls.allSatisfy { Self.plainCommands.contains($0.command.name) } }
     }
 
-    /// The requests for the next attempt.
+    /// The requests to send in the next attempt. The requests of a finished, cancelled or suspected submission are
+    /// replaced with empty placeholders.
     func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
         guard isOpen, !isSuspected else { return requests.map { _ in Request(.responded([])) } }
         guard lostLeaders > 0, level() >= ClusterLevel.cautiousResends else { return requests }
@@ -91,9 +94,9 @@ final class Submission {
         if !isSent { requests = [] }
     }
 
-    /// Records that a leader disappeared while it had this submission.
-    /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary
-    ///   failure comes without this warning.
+    /// Records that a leader disappeared while it was processing this submission.
+    /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. That points to
+    ///   the batch as the cause, because an ordinary failure is sudden.
     /// - Parameter wasCommitting: whether the leader was busy with a write set. That explains the wait, and shows that
     ///   no command was running, so the first such failure does not count against the submission.
     func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {

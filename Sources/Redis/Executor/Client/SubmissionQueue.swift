@@ -3,12 +3,12 @@ struct SubmissionQueue {
     private static let batchRequests = 1_000
     private static let batchBytes = 1 << 20
     /// The batch sizes after which the next batch waits briefly for more submissions. Clients that have just received a
-    /// reply usually send again, and the syncs of a small group commit cost more than its commands.
+    /// reply usually send again, and the disk syncs of a small group commit cost more than its commands.
     private static let lingerBatchSizes = 8...128
     private static let lingerMilliseconds: UInt64 = 2
 
     private var submissions: [Submission] = []
-    /// The queue length and the time at which the wait for more submissions ends.
+    /// The end of the wait for more submissions: when the queue has `count` submissions, or at the time `until`.
     private var linger = (count: 0, until: UInt64(0))
     /// The client whose request filled the last batch or made it slow.
     private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
@@ -36,7 +36,8 @@ struct SubmissionQueue {
         linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 
-    /// Makes the client wait behind the other clients.
+    /// Records the client whose request filled the last batch or made it slow. That client will wait behind the other
+    /// clients.
     mutating func noteHeavy(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
 
     mutating func takeBatch() -> [Submission] {
@@ -53,8 +54,9 @@ struct SubmissionQueue {
         return batch
     }
 
-    /// Moves the submissions of the heavy client's token to the end of the queue, or only those of its connection if no
-    /// other token is waiting. Returns how many submissions the next batch may have.
+    /// Moves all submissions with the heavy client's token to the end of the queue. If no other token is waiting, it
+    /// moves only the submissions of the heavy client's connection. Returns how many submissions the next batch may
+    /// have.
     private mutating func demoteHeavyClient() -> Int {
         guard let (heavy, wasSlow) = heavyClient.take() else { return submissions.count }
         let hasOtherToken = submissions.contains { $0.client.token != heavy.token }

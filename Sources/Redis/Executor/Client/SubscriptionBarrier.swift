@@ -3,7 +3,8 @@ import KVRedisCommands
 /// Holds back writes until the executor knows the subscriptions that were made before them. Writes and subscriptions
 /// use different lanes, so a PUBLISH could otherwise overtake a SUBSCRIBE of another connection.
 final class SubscriptionBarrier {
-    /// One announcement, and the writes that arrived between it and the next announcement.
+    /// One announcement of subscriptions to the executor, and the writes that arrived between it and the next
+    /// announcement.
     final class Ticket {
         fileprivate let expiresAt: UInt64
         fileprivate var writes: [Submission] = []
@@ -19,7 +20,8 @@ final class SubscriptionBarrier {
 
     var isIdle: Bool { tickets.isEmpty }
 
-    /// Adds a ticket for an announcement. Later writes wait until the ticket is announced or expires.
+    /// Adds a ticket for an announcement. Later writes wait until the ticket's `isAnnounced` is set, or the ticket
+    /// expires.
     func addTicket(until expiresAt: UInt64) -> Ticket {
         let ticket: Ticket = Ticket(expiresAt: expiresAt)
         tickets.append(ticket)

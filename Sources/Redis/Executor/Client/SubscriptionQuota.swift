@@ -1,14 +1,14 @@
 package import KVRedisCommands
 
-/// Limits the total subscriptions of a group of a listener's clients. Each read-only token has its own quota, so it
+/// Limits the total subscriptions of a group of clients at one listener. Each read-only token has its own quota, so it
 /// cannot use up the quota of other clients.
 package final class SubscriptionQuota {
     package struct Limits: Sendable {
         package var topics = 100_000
         /// The maximum number of distinct patterns. Every published message is matched against every pattern.
         package var patterns = 1_024
-        /// The maximum total of the bytes after the first `*` of each pattern. A match may compare these bytes once for
-        /// each byte of the channel.
+        /// The maximum number of bytes after the first `*`, summed over all patterns. A match may compare these bytes
+        /// once for each byte of the channel.
         package var wildcardBytes = 16 << 10
         /// The maximum number of patterns, counted once for each subscriber. One message can cause this many
         /// deliveries.

@@ -2,6 +2,7 @@ package import KVRedisCommands
 
 /// Receives published messages.
 package protocol Subscriber: AnyObject {
+    /// Delivers a published message.
     /// - Parameter pattern: the pattern that matched; `nil` for a channel subscription.
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?)
     /// Called if the subscriber may have missed keyspace events. The subscriber must end all its subscriptions, so that
@@ -15,13 +16,14 @@ package final class Subscriptions {
     private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
-    /// The patterns that have matched a keyspace event. Until it does, a pattern such as `*` may be meant only for
-    /// other messages.
+    /// The patterns that have matched a keyspace event. A pattern such as `*` is not listed before its first such
+    /// match, because it may be meant only for other messages.
     private var eventPatterns: Set<Topic> = []
 
     package var channelCount: Int { subscribers.count - patterns.count }
     package var patternCount: Int { patterns.count }
 
+    /// Returns the quota that applies to a client.
     /// - Parameter token: the name of a read-only token, or `nil` for all other clients.
     package func quota(ofReadOnly token: String?) -> SubscriptionQuota {
         guard let token else { return sharedQuota }
@@ -44,7 +46,7 @@ package final class Subscriptions {
         eventPatterns.remove(topic)
     }
 
-    /// The request that reports these topics to the executor.
+    /// The request that reports the subscriber counts of these topics to the executor.
     package func request(for topics: [Topic]) -> Request { Request(.subscribe(topics.map { ($0, clients(of: $0)) })) }
 
     func clients(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }

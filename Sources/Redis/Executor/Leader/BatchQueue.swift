@@ -1,6 +1,6 @@
 import KVOperations
 
-/// A batch at the executor.
+/// A listener's batch that is waiting or running at the executor.
 struct PendingBatch {
     /// The batch's reply callback. It is a class, so that a resent batch can take over the reply of a running attempt.
     final class Reply {
@@ -20,9 +20,10 @@ struct PendingBatch {
     private var fullRejections = 0
 
     var isRead: Bool { batch.mode == .reads }
-    /// Whether the batch's requests that add data get an error, so that a full disk can accept its other requests.
+    /// Whether the batch runs in full-disk mode. Its requests that add data then get an error, so that the disk can
+    /// accept its other requests.
     var isForFullDisk: Bool { batch.mode == .deletes || batch.mode.needsRecord && fullRejections > 0 }
-    /// Whether the batch's pops and trims get the full-disk error too.
+    /// Whether only plain deletes may run, so that the batch's pops and trims get the full-disk error too.
     var onlyDeletes: Bool { batch.mode == .deletes && fullRejections > 0 }
 
     init(sender: UInt64, batch: Batch, reply: Reply) {
@@ -32,18 +33,20 @@ struct PendingBatch {
     }
 
     /// Records a rejection by a full disk, and returns whether to run the batch again with fewer writes. A resent batch
-    /// must write its deduplication record. Otherwise its listener could only wait, and so would the deletes queued
-    /// behind the batch.
-    /// - Parameter hasRemovals: whether the rejected group commit had removals.
+    /// runs again so that it can write its deduplication record. Without that record, its listener could only wait, and
+    /// so would the deletes queued behind the batch.
+    /// - Parameter hasRemovals: whether the rejected group commit had removals, such as pops and trims, which store
+    ///   records although they remove data.
     mutating func noteFullDisk(hasRemovals: Bool) -> Bool {
         fullRejections += 1
         return batch.mode == .deletes ? hasRemovals : batch.mode.needsRecord && fullRejections == 1
     }
 
-    /// Whether both batches come from the same lane. A sender waits for at most one read batch and one write batch.
+    /// Whether both batches come from the same lane of the same listener. A listener has one lane for reads and one for
+    /// writes, and waits for at most one batch in each.
     func sharesLane(with other: PendingBatch) -> Bool { sender == other.sender && isRead == other.isRead }
 
-    /// Returns whether `resent` is another attempt of this read. If so, `resent` gets this attempt's result.
+    /// If `resent` is another attempt of this read batch, redirects this attempt's result to it, and returns true.
     func mergeResend(_ resent: PendingBatch) -> Bool {
         guard isRead, sharesLane(with: resent), batch.number == resent.batch.number else { return false }
         exchange(&reply.send, with: resent.reply.send)(.refused(.timeout))
@@ -60,7 +63,7 @@ struct BatchQueue {
     private var batches: [PendingBatch] = []
     private var readsPausedUntil: UInt64 = 0
 
-    /// Queues a batch. It replaces the sender's previous batch of the same lane, which bounds the queue.
+    /// Queues a batch. It replaces the listener's previous batch of the same lane, which bounds the queue.
     mutating func add(_ pending: PendingBatch) {
         if let index = batches.firstIndex(where: pending.sharesLane) {
             if batches[index].mergeResend(pending) { return }
@@ -87,24 +90,27 @@ struct BatchQueue {
 
     mutating func removeAll() -> [PendingBatch] { exchange(&batches, with: []) }
 
-    /// Pauses reads if a write has waited for a slow read. More writes are then queued behind that write at its
-    /// listener, and a second slow read would make them time out.
+    /// Pauses reads if a write has waited for a slow read. In that case, more writes are queued behind that write at
+    /// its listener, and a second slow read would make them time out.
     mutating func noteReads(took duration: UInt64, now: UInt64) {
         guard duration >= Self.slowReadMilliseconds, batches.contains(where: { !$0.isRead }) else { return }
         readsPausedUntil = now + min(duration / 2, Self.maximumReadPause)
     }
 
-    /// The batches of the next group commit, reads first. Empty if none may run now.
+    /// Removes and returns the batches of the next group commit, reads first. The result is empty if no batch may run
+    /// now.
     mutating func take(now: UInt64) -> [PendingBatch] {
         let mayRead = now >= readsPausedUntil
         let isReady: (PendingBatch) -> Bool = { mayRead || !$0.isRead }
         guard let first = batches.firstIndex(where: isReady) else { return [] }
-        // Reads run first, so a steady supply of them would keep a postponed write waiting forever.
+        // Postponed batches take precedence. Otherwise a steady supply of reads, which run first, would keep a
+        // postponed write waiting forever.
         let hasPostponed = batches.contains { $0.isPostponed && isReady($0) }
         // A batch runs alone after a conflict, because it may be the cause.
         if !hasPostponed, batches[first].conflicts.count > 0 { return [batches.remove(at: first)] }
         let isDue: (PendingBatch) -> Bool = { isReady($0) && $0.isPostponed == hasPostponed && $0.conflicts.count == 0 }
-        // A transaction on a full disk succeeds only if all of its batches delete.
+        // A transaction on a full disk succeeds only if all of its batches delete, so do not mix those batches with
+        // other writes.
         let deletes = batches.first { !$0.isRead && isDue($0) }?.isForFullDisk == true
         let isTaken: (PendingBatch) -> Bool = { isDue($0) && ($0.isRead || $0.isForFullDisk == deletes) }
         let taken = batches.filter(isTaken)

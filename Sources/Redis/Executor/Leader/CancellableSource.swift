@@ -2,8 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// A source that aborts work on the worker thread once the work is cancelled or times out, even if it does no further
-/// reads.
+/// A `RecordSource` that aborts a job on the worker thread once the job is cancelled or times out, even if the job
+/// reads no further records.
 final class CancellableSource: RecordSource {
     /// How many milliseconds a read-only token's request may delay writes, which time out after 1.5 s by default.
     static let readOnlyLimit: UInt64 = 1_000
@@ -22,7 +22,8 @@ final class CancellableSource: RecordSource {
         source.continueOnWorker(with: reader)
     }
 
-    /// Runs one request. With `isLimited`, `readOnlyLimit` applies to it on the worker thread.
+    /// Runs one request. If `isLimited` is set and the request runs on the worker thread, it is aborted after
+    /// `readOnlyLimit`.
     func run<Result>(isLimited: Bool, _ request: () throws -> Result) rethrows -> Result {
         if isLimited, worker != nil { deadline = milliseconds + Self.readOnlyLimit }
         defer { deadline = nil }

@@ -1,13 +1,15 @@
 import KVRedisCommands
 
-/// Narrows a batch's conflicts down to one request. Only writes over HTTP, expiry or a failover cause conflicts.
+/// Tracks the transaction conflicts of a batch, and narrows their cause down to one request. A conflict means that a
+/// record changed after the batch read it. Only writes over HTTP, expiry or a failover cause conflicts.
 struct Conflicts {
     static let error = CommandError(
         code: "BUSY",
         "the command was not applied, because its keys kept changing or expiring while it ran; use fewer keys at a time"
     )
 
-    /// The number of conflicts after which a single request is rejected. `slowAttempts` applies if they were slow.
+    /// The number of conflicts after which a request that runs alone is rejected. The lower limit `slowAttempts`
+    /// applies once those attempts have taken `slowMilliseconds` in total.
     private static let maximumAttempts = 16
     private static let slowAttempts = 3
     private static let slowMilliseconds: UInt64 = 500

@@ -1,8 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The number and the responses of a sender's last batch that wrote. The record is committed with the batch's writes,
-/// so the next leader can respond to a resent batch without running it again.
+/// The batch number and the responses of a listener's last batch that wrote data. The record is committed with the
+/// batch's writes, so the next leader can respond to a resent batch without running it again.
 struct DeduplicationRecord {
     private static let lifetimeMilliseconds: UInt64 = 24 * 3_600_000
     /// The space reserved for the header within the node's value limit.
@@ -14,6 +14,7 @@ struct DeduplicationRecord {
     private(set) var number: UInt64 = 0
     private var parts = 0
 
+    /// Reads the record of the listener with the ID `sender`.
     /// - Throws: `MalformedBytes`, or a read error.
     init(of sender: UInt64, in keyspace: Keyspace) throws {
         self.keyspace = keyspace

@@ -1,9 +1,10 @@
 import KVRedisCommands
 
-/// The keyspace events since an executor started, for listeners that arrive from the previous leader.
+/// The keyspace events since an executor started. They are kept briefly for listeners that switch over from the
+/// previous leader, so that their subscribers miss no events.
 struct EarlyEvents {
-    /// The limits on how long, in milliseconds, and up to which size the events are kept. A listener that arrives later
-    /// loses its subscribers.
+    /// The limits on how long, in milliseconds, and up to which size the events are kept. A listener that switches over
+    /// later must disconnect its subscribers to keyspace events.
     private static let lifetime: UInt64 = 3_000
     private static let maximumBytes = 8 << 20
 

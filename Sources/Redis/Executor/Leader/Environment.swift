@@ -1,13 +1,13 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The state that outlives a group commit. None of it affects safety, so a group commit changes the state without
-/// waiting for its transaction, and a new leader starts with an empty state.
+/// The executor's in-memory state that outlives a group commit. None of it affects safety, so a group commit changes
+/// the state without waiting for its transaction, and a new leader starts with an empty state.
 final class Environment: CommandEnvironment {
     let cursors: CursorTable
     let listeners: Listeners
     var waitList = WaitList()
-    /// Whether the running command has to leave elements for the clients that wait.
+    /// Whether the running command has to leave elements for the blocked clients that wait for them.
     var yieldsToWaiters = true
     private let makeEngine: () -> (any ScriptEngine)?
     private(set) lazy var scripts: (any ScriptEngine)? = makeEngine()
@@ -25,7 +25,7 @@ final class Environment: CommandEnvironment {
         return waitList.count(for: target, before: ticket)
     }
 
-    /// How many of the clients that wait for a stream should try again.
+    /// The number of blocked clients to wake for a stream.
     func readiness(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
         keyspace.records.beginNextRequest()

@@ -2,16 +2,18 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Runs the requests of one database during one leadership of its partition. One group commit is in progress at a
-/// time, so clients never conflict with each other.
+/// Runs the requests of one Redis database at the leader, during one leadership of the database's partition. The
+/// requests arrive in batches from the listeners, which hold the client connections. One group commit is in progress at
+/// a time, so clients never conflict with each other.
 final class Executor {
     /// The interval between calls of `tick`, in milliseconds.
     private static let tickInterval: UInt64 = 20
     /// How many milliseconds without a write must pass before the requests of read-only tokens run without a time
     /// limit.
     private static let writeIdleTimeout: UInt64 = 60_000
-    /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. Their
-    /// events can continue only from one leader to its direct successor.
+    /// How many milliseconds a new leader waits for listeners to connect before it allows a leadership transfer. A
+    /// listener's keyspace events can continue only from one leader to its direct successor, so the listener must not
+    /// skip this leader.
     private static let listenerGracePeriod: UInt64 = 200
     /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's time
     /// limit.
@@ -31,20 +33,20 @@ final class Executor {
     private var running: GroupCommit? {
         didSet { if oldValue?.isRetry == true { host.releaseExpiry(of: layout.prefix) } }
     }
-    /// Whether `writeSets` is committing `running`.
+    /// Whether the running group commit is divided into several transactions, which `writeSets` is committing.
     private var isDivided: Bool = false
-    /// The activity to report to a probe, and until when.
+    /// The activity to report to a listener's progress probe, and until when to report it.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var polls: OpenPolls = OpenPolls()
     private var needsWorker = false
     /// The wait queues that an interrupted group commit has changed. Waking their clients could repeat the interruption
-    /// forever, so the next group commit checks their keys.
+    /// forever, so the next group commit checks their keys instead.
     private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
     private var writesExpectedUntil: UInt64
     private let gracePeriodEnd: UInt64
     private var nextTick: UInt64 = 0
-    /// Whether a leadership transfer now could make subscribers lose events.
+    /// Whether a leadership transfer should wait, because it could now make subscribers lose events.
     private(set) var delaysHandOver = false
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
@@ -129,8 +131,8 @@ final class Executor {
     private func flushEvents() -> Bool {
         guard isQuiescent else { return false }
         notifier.collectExpirations(from: host)
-        // A short leadership may have had no group commit that read the root. If this read fails, the expirations stay
-        // undelivered.
+        // A short leadership may have had no group commit that read the root, which is needed to turn expirations into
+        // events. If this read fails, the expirations stay undelivered.
         if notifier.needsRoot, replica.isComplete, !host.areReadsSlow,
             let root = try? host.reader.read([layout.root]).first ?? nil
         {
@@ -196,7 +198,7 @@ final class Executor {
             host.level >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pending == nil
         if mayDivide { keyspace.records.limits = largeLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
-            // A record that cannot be prefetched fails the command that needs it.
+            // Ignore errors here: a record that cannot be prefetched fails the command that needs it.
             if isSlow { try? group.prefetch() }
             if let marker = try keyspace.loadRoot(), marker != writeSets.corruptRoot {
                 throw LeaderSource.Interruption.needsWriteSet
@@ -261,8 +263,9 @@ final class Executor {
             notifier.deliver()
             return wake(after: group)
         }
-        // The waiters that this attempt removed from their queues may not come back. A full disk would reject every
-        // attempt of a waiter that has blocked again, so waking that waiter would loop forever.
+        // Wake other waiters, because those that this attempt removed from their queues may not retry. After a
+        // full-disk rejection, skip the queues in which a waiter has blocked again: the disk would reject each of its
+        // attempts, so waking it would loop forever.
         wake((outcome == .refused(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
         for (var pending, requests) in zip(ran, group.requestCounts) {
             switch outcome {
@@ -280,8 +283,8 @@ final class Executor {
         if case .unknown = outcome {
             replica.noteUnknownOutcome()
             if isWrite { notifier.noteUnknownOutcome() }
-            // If the transaction takes effect, its batches get their responses from their deduplication records, which
-            // wakes no waiter.
+            // Wake the waiters now. If the transaction takes effect, its resent batches get their responses from their
+            // deduplication records without running again, which wakes no waiter.
             wake(after: group)
         }
     }
@@ -300,8 +303,8 @@ final class Executor {
 
     private func divide(_ group: GroupCommit, _ commit: LargeCommit) {
         guard group.keyspace.allowsBlindWrites else {
-            // A large commit's comparisons run at different times, which is sufficient only if the replica was
-            // complete.
+            // Reject the commit until the replica is known to have every committed record. A large commit's comparisons
+            // run at different times, which is sufficient only if the commands read a complete replica.
             running = nil
             return finish(group, .refused(.electing), isWrite: false)
         }
@@ -316,7 +319,7 @@ final class Executor {
         jobs.commit(source) { [writeSets] in
             try writeSets.prepare(reading: source, wall: wall)
         } completion: { [self] result in
-            // After a failed read, the driver tries again.
+            // After a failed read, `writeSets` retries the step.
             guard case .success(let outcome) = result else { return finishStep(nil) }
             finishStep(outcome)
         }
@@ -327,13 +330,14 @@ final class Executor {
         if outcome == .refused(.overloaded), host.isFlushingBacklog {
             writeSets.noteFlush(now: host.now)
         }
-        // A value that expired while its write waited for disk space is never stored.
+        // A value that expired while its write waited for disk space is never stored, so its expiry produces no event.
         if writeSets.pending != nil, outcome != nil, outcome != .refused(.full) { notifier.noteLostExpirations() }
         writeSets.finish(outcome, now: host.now, wall: host.wall)
         var mayHaveWritten = outcome != nil
         if let outcome = writeSets.takeOutcome(), let group = running {
             (running, isDivided) = (nil, false)
-            // Waking all waiters after a large attempt that has only blocked again would repeat it forever.
+            // If a large request has only blocked again without writing, waking all waiters would repeat that request
+            // forever.
             mayHaveWritten = mayHaveWritten && group.keyspace.records.writtenRecords > 0
             finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
         }

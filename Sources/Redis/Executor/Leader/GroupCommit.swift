@@ -3,7 +3,7 @@ import KVProtocols
 import KVRedisCommands
 
 /// Runs batches one after another on the leader's replica, and turns them into one transaction. The transaction
-/// compares every record that was read, so no result is valid until it has succeeded.
+/// compares the version of every record that was read, so no result is valid until the transaction has succeeded.
 final class GroupCommit {
     /// The sizes at which a group commit starts no further request, which keeps latency and failover time low.
     private static let targetRecords = 1_000
@@ -17,13 +17,13 @@ final class GroupCommit {
     var limitsReadOnlyTokens = false
     /// The commit to run instead of a single transaction, if one transaction is not enough.
     var largeCommit: LargeCommit?
-    /// The replies to the first batches. The remaining batches have not started.
+    /// The replies to the batches that have run, in the order of `batches`. The remaining batches have not started.
     private(set) var replies: [ApplicationReply] = []
     /// How many requests ran in each batch that has a reply.
     private(set) var requestCounts: [Int] = []
     /// How long `run` took.
     private(set) var milliseconds: UInt64 = 0
-    /// How many waiters each key can serve.
+    /// For each key, the number of blocked clients that it can now serve.
     private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
     /// Whether all waiters must retry because the root changed, as after SWAPDB. There may be too many keys to check
     /// individually.
@@ -32,6 +32,7 @@ final class GroupCommit {
     private var startedAt: UInt64 = 0
     private var hasRunRequest = false
 
+    /// Creates a group commit.
     /// - Parameter batches: read-only batches must come first, so that WATCH never sees an uncommitted write.
     init(
         _ batches: [PendingBatch], keyspace: Keyspace, source: CancellableSource, environment: Environment, now: UInt64
@@ -51,7 +52,7 @@ final class GroupCommit {
     var isHeavy: Bool {
         keyspace.records.touchedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
-    /// See `Transaction.isRemoval`.
+    /// Whether the transaction's puts are marked as acceptable on a full disk. See `Transaction.isRemoval`.
     var hasRemovals: Bool {
         runner.hasRemovals || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.needsRecord)
     }
@@ -90,7 +91,7 @@ final class GroupCommit {
             do {
                 replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
             } catch is MalformedBytes {
-                // Without its deduplication record, the outcome of an earlier attempt cannot be determined.
+                // The deduplication record is corrupt, so the outcome of an earlier attempt cannot be determined.
                 replies.append(.unknown)
             }
         }
@@ -111,7 +112,7 @@ final class GroupCommit {
         let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
         if let record {
             if record.number == batch.number { return .response(try record.responses()) }
-            // The sender has already sent a newer batch, and no longer waits for this one.
+            // The listener has already sent a newer batch, and no longer waits for this one.
             if record.number > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
@@ -130,10 +131,12 @@ final class GroupCommit {
                 }
             requestCounts[requestCounts.count - 1] += 1
             hasRunRequest = true
-            // A long reply is not worth storing if the read can run again at the start of the next batch.
+            // End the batch before a read with a long reply. That reply is not worth storing in the deduplication
+            // record, because the read can run again at the start of the next batch.
             let longest: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
             if needsRecord, !hasEffect, response.bytes > longest { break }
-            // Record a slow batch: the listener may have resent it, and it must not hold up the database a second time.
+            // A slow batch gets a deduplication record too: the listener may have resent the batch, and the resend must
+            // not hold up the database a second time.
             let isSlow: Bool = batch.mode == .writes && source.milliseconds >= startedAt + Self.slowMilliseconds
             needsRecord = needsRecord || hasEffect || isSlow && response.bytes <= longest
             response.write(to: &output)
@@ -188,6 +191,7 @@ extension Transaction {
 }
 
 extension Transaction.Test {
+    /// A test that the record has this version.
     /// - Parameter version: `nil` for an absent record.
     init(_ key: Key, version: Version?) { self.init(key, version.map { .version($0) } ?? .absent) }
 }

@@ -29,6 +29,7 @@ final class JobRunner {
     /// Cancels the work on the worker thread by making its reads throw.
     func cancelWork() { cancelOffloaded.take()?() }
 
+    /// Stops the runner, and cancels the work on the worker thread.
     /// - Parameter cleanUp: called once the worker thread is idle.
     func stop(cleanUp: @escaping () -> Void) {
         isStopped = true

@@ -2,8 +2,9 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Commits a group commit in several transactions. It marks the root, compares the reads, stages the writes, and then
-/// commits the writes with the deduplication records. A group commit that only reads needs only the comparisons.
+/// Commits a group commit in several transactions. It replaces the root with a `WriteSetMarker`, compares the versions
+/// that were read, and stages the writes as a `WriteSet`. A last transaction then commits the write set together with
+/// the deduplication records. A group commit that only reads needs only the comparisons.
 final class LargeCommit {
     enum Result {
         /// The commit succeeded. The value is the marker and its version, or `nil` if there is nothing to apply.
@@ -15,8 +16,8 @@ final class LargeCommit {
         case marking, comparing, staging, committing
     }
 
-    /// The maximum size of a part. A restore writes the parts over HTTP, where the value limit may be lower than for
-    /// Redis.
+    /// The maximum size of a write set's part. A restore writes the parts over HTTP, where the value limit may be lower
+    /// than for Redis.
     private static let maximumPartBytes: Int = 256 << 10
 
     private(set) var writeSet: WriteSet
@@ -33,7 +34,8 @@ final class LargeCommit {
     private var uncompared: ArraySlice<RecordSet.Comparison>
     private var unstaged: ArraySlice<WriteSet.Write> = []
     private var unstagedSteps: Range<Int>
-    /// How many comparisons or records the last transaction had, and when it was made.
+    /// The number of comparisons or staged records in the last transaction, and the wall-clock time of the last
+    /// comparisons.
     private var attempt: (count: Int, wall: UInt64) = (0, 0)
 
     init(_ keyspace: Keyspace, limits: LargeCommitLimits) throws {
@@ -56,8 +58,8 @@ final class LargeCommit {
             } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
                 deduplicationWrites.append(write)
             } else {
-                // This part can be written before the commit, because the sender no longer waits for the responses that
-                // it replaces.
+                // A later part of a deduplication record can be written before the commit, because the listener no
+                // longer waits for the responses that the part replaces.
                 unstaged.append(write)
             }
         }
@@ -70,7 +72,7 @@ final class LargeCommit {
         WriteSetMarker(id: writeSet.id, steps: writeSet.stepNumbers, root: newRoot)
     }
 
-    /// The next transaction. It stays the same until `finish` has seen it succeed.
+    /// Returns the next transaction. The commit advances only when `finish` receives a successful outcome.
     func next(wall: UInt64) -> Transaction {
         switch phase {
         case .marking:
@@ -89,7 +91,7 @@ final class LargeCommit {
         }
     }
 
-    /// Processes a transaction's outcome. Returns the result, or `nil` if another transaction follows.
+    /// Processes a transaction's outcome. Returns the result of the commit, or `nil` if another transaction follows.
     /// - Parameter mayRetry: whether a transaction that has not succeeded may be repeated.
     func finish(_ outcome: Outcome, wall: UInt64, mayRetry: Bool) -> Result? {
         switch outcome {

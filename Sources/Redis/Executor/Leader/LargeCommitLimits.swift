@@ -8,7 +8,7 @@ extension ClusterLevel {
 
 /// The limits of a group commit that is divided into several transactions.
 package struct LargeCommitLimits: Hashable, Sendable {
-    /// The limits on the reads of one request, and separately on its writes.
+    /// The limits on the records and bytes that one request may read. The same limits apply separately to its writes.
     package var records: Int = 300_000
     package var bytes: Int = 160 << 20
     /// The maximum size of each transaction.

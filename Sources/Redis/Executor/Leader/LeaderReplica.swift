@@ -2,9 +2,10 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The leader's replica, as commands see it. It may lack committed keys until a barrier has passed.
+/// The leader's replica, as commands see it. It may lack committed keys until a barrier has completed. A barrier is an
+/// operation whose success shows that the replica has every committed key.
 final class LeaderReplica {
-    /// One job's view of the database, with the writes of a stalled write set on top.
+    /// One job's view of the database. It includes the writes of a write set that is waiting for disk space.
     struct View {
         let keyspace: Keyspace
         let source: CancellableSource

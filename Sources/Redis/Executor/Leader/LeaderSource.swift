@@ -40,8 +40,8 @@ final class LeaderSource: RecordSource {
 
     /// The monotonic time in milliseconds.
     var milliseconds: UInt64 { reader.milliseconds }
-    /// How long a group commit may keep taking requests. It stops taking them at half of `inlineWork`, so that a series
-    /// of short requests is not interrupted and repeated.
+    /// How long a group commit may keep taking requests. On the event loop, this drops to 0 at half of `inlineWork`, so
+    /// that a series of short requests does not reach that limit and have to run again on the worker thread.
     var budgetMilliseconds: UInt64 { !isInline ? 100 : work > Self.inlineWork / 2 ? 0 : 10 }
 
     func willWork(total: Int) throws {

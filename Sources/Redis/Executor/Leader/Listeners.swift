@@ -2,9 +2,11 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The executor's sessions with the listeners: their subscriptions, and the events that they poll for.
+/// The executor's sessions with the Redis listeners: their subscriptions, and the events that they poll for. Each
+/// listener is identified by its `sender` ID.
 final class Listeners {
-    /// The position of a request among all requests of its lane.
+    /// The position of a request among all requests of its listener's lane: the batch number, and the index in that
+    /// batch.
     typealias Position = (batch: UInt64, index: Int)
 
     private final class Session {
@@ -15,16 +17,15 @@ final class Listeners {
         var topics: [Topic: Int] = [:]
         var patterns: [Bytes: Glob] = [:]
         var patternBytes = 0
-        /// The last request that changed the topics.
+        /// The position of the last request that changed `topics`.
         var lastReport: Position = (0, 0)
-        /// Unacknowledged events, and the number of events before them.
+        /// The events that the listener has not acknowledged. `acknowledged` is the number of events before them.
         var events: [Event] = []
         var acknowledged: UInt64 = 0
         var eventBytes = 0
         var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
         var respondedAt: UInt64?
-        /// The end of the leadership after which the open poll wants to resume. `resumedEnd` is the end after which the
-        /// session has actually resumed.
+        /// The end of the previous leadership, if the open poll asks to resume the events from there.
         var requestedEnd: LeadershipEnd?
         var resumedEnd: LeadershipEnd?
         /// Whether the session gets all keyspace events. True from a resumption until the listener has reported its
@@ -40,16 +41,16 @@ final class Listeners {
         }
     }
 
-    /// How long a poll is held open, and after how long a silent listener's session expires, in milliseconds.
+    /// How long a poll is held open, in milliseconds.
     static let pollMilliseconds: UInt64 = 500
     private static let silenceMilliseconds: UInt64 = 3_000
     /// The time within which a healthy listener polls again.
     private static let roundTripMilliseconds: UInt64 = 150
-    /// The limit on a session's unacknowledged events. A listener that is further behind loses its session and these
-    /// events.
+    /// The size limit of a session's unacknowledged events. A listener that is further behind loses its session and
+    /// these events.
     private static let maximumEventBytes = 32 << 20
     private static let replyBytes = 4 << 20
-    /// The maximum number of byte comparisons with patterns that one group commit's messages may cause on the event
+    /// The maximum number of byte comparisons for matching one group commit's messages against patterns on the event
     /// loop.
     private static let matchingSteps = 4 << 20
 
@@ -84,7 +85,7 @@ final class Listeners {
         }
     }
 
-    /// The ID of the sender's session, which is started if necessary.
+    /// Keeps the listener's session alive, or starts one, and returns the session's ID.
     @discardableResult
     func touch(_ sender: UInt64, now: UInt64) -> UInt64 { session(of: sender, now: now).id }
 
@@ -100,8 +101,9 @@ final class Listeners {
 
     // MARK: Subscriptions
 
-    /// Applies a listener's report of its subscriptions, unless the report is outdated. A late attempt must not undo a
-    /// newer report, even a report in the same batch, because the attempt may not run the whole batch.
+    /// Applies a listener's report of its subscriptions, unless the report is outdated. A delayed attempt of a batch
+    /// must not undo a newer report. That includes a later report in the same batch, because the attempt may not run
+    /// the whole batch.
     func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
         let session = session(of: sender, now: now)
         guard position >= session.lastReport else { return }
@@ -174,11 +176,11 @@ final class Listeners {
         session.poll = (now + Self.pollMilliseconds, reply)
     }
 
-    /// Responds to the polls that have events or are due.
+    /// Responds to the open polls that have events, or have been held for long enough.
     func respondToPolls(of host: any ApplicationHost) {
         for session in sessions {
             guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
-            // Keep the poll open, because the last response of a leadership needs one.
+            // Keep the poll open, because the closing leader needs an open poll to send its last response.
             if session.events.isEmpty, host.isClosing { continue }
             if let end = session.requestedEnd, session.respondedAt == nil {
                 let follows = host.directlyFollows(end)
@@ -190,8 +192,9 @@ final class Listeners {
         }
     }
 
-    /// Starts the session with the early events. They replace the session's keyspace events, because they include any
-    /// events that a new subscription has already added.
+    /// Resumes the previous leadership's event stream by starting the session with the early events. The early events
+    /// replace the session's keyspace events, because they already include any events that a new subscription has
+    /// added.
     private func resume(_ session: Session, after end: LeadershipEnd) {
         guard let events = earlyEvents.events else { return }
         session.events = events + session.events.filter { !$0.isKeyspaceEvent }
@@ -213,7 +216,7 @@ final class Listeners {
         session.poll.take()?.reply(.response(pollReply.encoded))
     }
 
-    /// Ends the sessions of listeners that are silent or too far behind, and returns their senders.
+    /// Ends the sessions of listeners that are inactive or too far behind, and returns the IDs of those listeners.
     func expire(now: UInt64) -> Set<UInt64> {
         earlyEvents.expire(now: now)
         let ended = sessions.filter {
@@ -229,6 +232,7 @@ final class Listeners {
         return Set(ended.map(\.sender))
     }
 
+    /// Completes all open polls at the end of the leadership.
     /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next
     ///   leader.
     func stop(at end: LeadershipEnd?) {

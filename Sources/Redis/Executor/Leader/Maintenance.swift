@@ -23,11 +23,11 @@ final class Maintenance {
         self.writeSets = writeSets
     }
 
-    /// Starts the job that is due. Returns whether there was one.
+    /// Starts a job if one is due, and returns whether it did.
     /// - Parameter onRestore: called with the root's record if a restore has changed it.
     func startDueJob(onRestore: @escaping (Bytes?) -> Void) -> Bool {
-        // Skip this check while a write set is stalled: deletes of pending writes change the root, and `WriteSetDriver`
-        // detects a restore during that time.
+        // Skip the restore check while a write set is waiting for disk space: deleting a key that has a pending write
+        // changes the root too, and `WriteSetDriver` detects a restore during that time.
         if restores.isDue(now: host.now), writeSets.pending == nil {
             checkForRestore(onRestore)
         } else if replica.isComplete, reclaiming.isDue(now: host.now) {
@@ -66,7 +66,7 @@ final class Maintenance {
         finish()
     }
 
-    /// Commits the writes of `step`, if it has any.
+    /// Runs `step` on the worker thread, and commits its writes if it has any.
     private func commit(
         in view: LeaderReplica.View, step: @escaping () throws -> Void,
         completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void
@@ -93,7 +93,7 @@ final class Maintenance {
         } completion: { [self] hasSucceeded, outcome in
             if let outcome { reclaiming.expectTasks(of: view.keyspace, after: outcome, now: host.now, wall: host.wall) }
             if outcome == .refused(.full) { reclaiming.retryWithDeletes(now: host.now) }
-            // After a failure the step is repeated, from the position before it.
+            // After a failure, the advanced reclaimer is discarded, so that the step is repeated from its old position.
             if hasSucceeded { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall) }
         }
     }

@@ -2,12 +2,13 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Orders the publications of group commits and the events of expired keys, and passes them to the listeners in slices
-/// that neither stall the event loop nor overflow a session. It reports a gap for every event that it cannot deliver.
+/// Orders the publications of group commits and the events of expired keys, and passes them to the listeners. It passes
+/// them in slices, so that they neither stall the event loop nor overflow a listener's session. If it cannot deliver an
+/// event, it reports a *gap*, which tells the listeners that events are missing.
 final class Notifier {
     /// How many milliseconds a new leader holds back expiry events, so that listeners can report their subscriptions.
     static let holdMilliseconds: UInt64 = 1_000
-    /// The size of the events that one call delivers: about 1,000 with short keys.
+    /// The size of the events that one call of `deliver` passes on: about 1,000 events with short keys.
     private static let sliceBytes: Int = 80 << 10
 
     private let layout: KeyLayout
@@ -21,8 +22,8 @@ final class Notifier {
     /// Whether expirations were missed. This is a gap only if `expired` events are enabled.
     private var hasLostExpirations = false
     private var droppedByHost: UInt64 = 0
-    /// The root's record, which the first group commit reads. Even a listener's report of its subscriptions runs in a
-    /// group commit.
+    /// The root's record, which holds the settings for keyspace events. It is known after the first group commit. Even
+    /// a listener's report of its subscriptions runs in a group commit.
     var root: Bytes? {
         didSet { isRootKnown = true }
     }
@@ -53,11 +54,11 @@ final class Notifier {
         note(host.takeExpirations(tagged: layout.prefix))
     }
 
-    /// Records a gap. Call this if a group commit may have taken effect, because its batches then get their responses
-    /// without running again.
+    /// Records a gap. Call this if a group commit's outcome is unknown. If it has taken effect, its resent batches get
+    /// their responses without running again, so their events are lost.
     func noteUnknownOutcome() { hasGap = true }
 
-    /// Call if keys may have expired without the store noticing.
+    /// Records that expirations were missed. Call this if keys may have expired without the store noticing.
     func noteLostExpirations() { hasLostExpirations = true }
 
     private func note(_ expired: [Expiration]) {
@@ -68,8 +69,8 @@ final class Notifier {
         }
     }
 
-    /// Queues a group commit's publications, and must be called once it is durable. The keys that its commands saw as
-    /// expired are reported before its own events.
+    /// Queues a group commit's publications. Call this once the group commit is durable. The `expired` events of keys
+    /// that its commands saw as expired are queued before the commands' own events.
     func publishResults(of keyspace: Keyspace, now: UInt64) {
         let records: RecordSet = keyspace.records
         if !expirations.isEmpty, let events = ExpiryEvents(root: keyspace.initialRoot, layout: layout) {
@@ -79,8 +80,8 @@ final class Notifier {
                 if expiration.expiresAt <= records.now, isWritten || now >= heldUntil {
                     enqueue(expiration, events)
                 } else if !isWritten || records.writtenValue(of: expiration.key)?.expiresAt == expiration.expiresAt {
-                    // Keep the expiration for later. In the other cases, clients saw the record replaced before it
-                    // expired.
+                    // Keep the expiration for later. The remaining expirations are dropped, because clients saw the
+                    // record replaced before it expired.
                     later.append(expiration)
                 }
             }
@@ -101,15 +102,16 @@ final class Notifier {
         for expiration in expired { enqueue(expiration, events) }
     }
 
-    /// Delivers the next slice. PUBLISH messages wait only for the events before them.
+    /// Delivers the next slice of the backlog. PUBLISH messages do not count towards the slice, and wait only for the
+    /// events before them.
     func deliver() {
         if exchange(&hasLostExpirations, with: false), !isRootKnown || ExpiryEvents(root: root, layout: layout) != nil {
             hasGap = true
         }
         if exchange(&hasGap, with: false) { listeners.reportGap() }
         guard !backlog.isEmpty else { return }
-        // Delivery resumes if the backlog grows too large. A slow listener then loses its session, instead of all
-        // listeners losing their events.
+        // Delivery pauses while a listener is behind, but resumes if the backlog grows too large. The slow listener
+        // then loses its session, instead of all listeners losing their events.
         let isPaused: Bool = listeners.isCongested && backlogBytes < Publication.maximumBytes / 2
         var allowance: Int = isPaused ? 0 : Self.sliceBytes
         var messages: [(channel: Bytes, message: Bytes)] = []
@@ -119,7 +121,7 @@ final class Notifier {
             if next.isEvent { allowance -= next.bytes }
             messages += next.messages
         }
-        // An empty slice still retains its elements.
+        // Release the storage, because an empty `ArraySlice` still retains the removed elements.
         if backlog.isEmpty { backlog = [] }
         listeners.publish(messages)
     }

@@ -1,7 +1,7 @@
 import KVOperations
 
-/// Rejects the polls that cannot be served in time because the worker thread owns the sessions. A listener whose poll
-/// timed out would consider the leader down, and report that to its Sentinel clients.
+/// Rejects the listeners' polls that cannot be served in time because the worker thread owns the sessions. A listener
+/// whose poll timed out would consider the leader down, and report that to its Sentinel clients.
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64
@@ -16,7 +16,7 @@ struct OpenPolls {
         }
     }
 
-    /// The latest poll of each sender, oldest first.
+    /// The latest poll of each listener, oldest first.
     private var polls: [Poll] = []
 
     /// Tracks a poll. Returns a wrapper of `reply` that does nothing once the poll has been rejected.

@@ -2,8 +2,8 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// The records as they will be once the pending writes are applied. A view serves one transaction, whose comparison of
-/// the root also covers the pending writes that were read.
+/// The records as they will be once the `PendingWrites`, which are waiting for disk space, are applied. A view serves
+/// one transaction. That transaction compares the root, which also validates the pending writes that were read.
 final class PendingView: RecordSource {
     private let pending: PendingWrites
     private let base: any RecordSource
@@ -21,9 +21,9 @@ final class PendingView: RecordSource {
     /// Whether the key has a pending write. Valid only for a key that has been read.
     func isPending(_ key: Key) -> Bool { write(of: key) != nil }
 
-    /// Returns the writes, adjusted to keep the marker if they change the root, and to record in the marker which
-    /// pending writes they supersede. An uncommitted marker is rewritten with every write, so that a late transaction
-    /// cannot commit it afterwards.
+    /// Adjusts a transaction's writes so that the `WriteSetMarker` stays in the root record. A write to the root goes
+    /// into the marker, and the marker records which pending writes are superseded. An uncommitted marker is rewritten
+    /// with every write, so that a delayed transaction cannot commit it afterwards.
     func keepingMarker(in writes: [WriteSet.Write]) throws -> [WriteSet.Write] {
         var marker: WriteSetMarker = try loadRoot().marker
         let others: [WriteSet.Write] = writes.filter { $0.key != layout.root }

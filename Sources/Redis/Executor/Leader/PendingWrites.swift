@@ -1,8 +1,8 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The committed writes that a full disk has no space for, by key. Commands read them from memory through a
-/// `PendingView`, so reads continue, and deletes can free space.
+/// The committed writes of a write set that a full disk has no space for, indexed by key. Commands read them from
+/// memory through a `PendingView`, so reads continue, and deletes can free space.
 final class PendingWrites {
     struct Write {
         let key: Key
@@ -33,7 +33,7 @@ final class PendingWrites {
 
     func write(of key: Key) -> Write? { writes { $0 >= key }.first.flatMap { $0.key == key ? $0 : nil } }
 
-    /// The writes starting at the first key for which `isReached` returns true.
+    /// The writes from the first key for which `isReached` returns true, found by binary search.
     func writes(from isReached: (Key) -> Bool) -> ArraySlice<Write> {
         var range: Range<Int> = writes.indices
         while !range.isEmpty {

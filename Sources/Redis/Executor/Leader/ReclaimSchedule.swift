@@ -3,8 +3,8 @@ import KVRedisCommands
 
 /// Paces the reclaimer, whose steps delay clients. Times are in milliseconds.
 struct ReclaimSchedule {
-    /// The interval between idle scans. Even an empty scan sorts the partition's unflushed writes, and an idle scan
-    /// finds only the tasks that a restore has written.
+    /// The interval between scans of the task queue while no task is expected. It is long, because even an empty scan
+    /// sorts the partition's unflushed writes, and such a scan finds only the tasks that a restore has written.
     private static let idleInterval: UInt64 = 60_000
     /// The delay after a failure, and between the checks of tasks that become due one after another.
     private static let retryDelay: UInt64 = 1_000
@@ -18,7 +18,8 @@ struct ReclaimSchedule {
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
     private var begunAt: UInt64 = 0
-    /// When a new task is due. A pass that is in progress may already be past the task's key.
+    /// When the earliest newly written task is due. It is separate from `dueAt`, because a pass through the task queue
+    /// that is in progress may already be past the task's key.
     private var newTaskDueAt = UInt64.max
     /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0
@@ -28,8 +29,8 @@ struct ReclaimSchedule {
 
     /// Notes the tasks that a transaction may have written.
     mutating func expectTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wall: UInt64) {
-        // Accept the garbage only on success. After an unknown outcome the collection may still exist, and be renamed,
-        // so its pages must stay.
+        // Accept the garbage only on success. After an unknown outcome, the collection may still exist and may be
+        // renamed later, so its pages must stay.
         if case .transacted(true, _) = outcome { reclaimer.unrecorded.add(keyspace.unrecordedGarbage) }
         guard let due = keyspace.earliestTaskDue else { return }
         newTaskDueAt = min(newTaskDueAt, now + min(max(due - min(due, wall), Self.minimumDelay), Self.idleInterval))
@@ -48,7 +49,7 @@ struct ReclaimSchedule {
         (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.minimumDelay)
     }
 
-    /// Adopts the advanced reclaimer, and schedules the next step. Call this once the step's deletes are committed.
+    /// Adopts the reclaimer's new state, and schedules the next step. Call this once the step's deletes are committed.
     mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wall: UInt64) {
         reclaimer = advanced
         pausedUntil = now + max(hasMore ? Self.minimumDelay : Self.retryDelay, 4 * (now - begunAt))

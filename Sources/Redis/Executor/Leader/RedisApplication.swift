@@ -2,7 +2,8 @@ package import KVOperations
 import KVProtocols
 package import KVRedisCommands
 
-/// The executors of the databases in one partition, during one leadership.
+/// The Redis service at a partition's leader, during one leadership. It decodes the listeners' messages, and routes
+/// them to one `Executor` for each database in the partition.
 package final class RedisApplication: PartitionApplication {
     package struct Settings: Sendable {
         package var limits = CommandLimits()
@@ -23,6 +24,7 @@ package final class RedisApplication: PartitionApplication {
     private var upload: Upload = Upload()
     private var isStopped: Bool = false
 
+    /// Creates the application for one leadership.
     /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
     package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
         self.host = host
@@ -37,7 +39,8 @@ package final class RedisApplication: PartitionApplication {
         decodeOnWorker([request], isLocal: isLocal, reply: reply)
     }
 
-    /// Joins and decodes a message on the worker thread. Later messages may overtake it, as they may on the network.
+    /// Joins and decodes a message on the worker thread. Later messages may overtake this message, as they may on the
+    /// network.
     private func decodeOnWorker(_ parts: [Bytes], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
         var (parts, message): ([Bytes], ListenerMessage?) = (parts, nil)
         host.offload { _ in

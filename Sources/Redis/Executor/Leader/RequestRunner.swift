@@ -9,10 +9,11 @@ extension ClusterLevel {
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// The divisor of the memory budget for a request that was in flight when a leader failed, perhaps for lack of
-    /// memory.
+    /// The divisor of the memory budget for a resent request that was in flight when a leader failed. That leader may
+    /// have run out of memory.
     private static let resendMemoryDivisor: Int = 8
-    /// The multiple of its own size that such a request gets in addition, which covers a record for each of its keys.
+    /// Such a request gets this multiple of its own size as additional memory, which covers a record for each of its
+    /// keys.
     private static let argumentFactor: Int = 6
     private static let prefetchedSteps: Int = 256
 
@@ -37,7 +38,9 @@ struct RequestRunner {
         self.now = now
     }
 
-    /// - Returns: the response, and whether running the request again would have another effect.
+    /// Runs the request.
+    /// - Returns: the response, and whether the request has written or published anything, so that it must not run
+    ///   twice.
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginNextRequest()
@@ -145,8 +148,8 @@ struct RequestRunner {
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
     }
 
-    /// Loads the first key of each step in one batch. On the worker thread, each separate read is a round trip to the
-    /// event loop.
+    /// Loads the first key of each MULTI step in one batch. On the worker thread, each separate read is a round trip to
+    /// the event loop.
     private func prefetch(_ steps: ArraySlice<Request.Step>, in database: Int) throws {
         var keys: [Key] = []
         for case .call(let call) in steps {
@@ -161,7 +164,8 @@ struct RequestRunner {
         _ context: CommandContext
     ) throws -> Response {
         let id = WaitList.ID(sender: sender, number: waiter.id)
-        // Ignore XREAD's targets: a stream that has entries is not ready for an XREAD that has seen them.
+        // Keep only the targets whose waiters compete for elements, which excludes XREAD's: a stream that has entries
+        // is not ready for an XREAD that has already seen them.
         var vacated = environment.waitList.remove(id).filter(\.isContested)
         targets += vacated
         defer { vacatedTargets += vacated }
