@@ -1,12 +1,14 @@
-/// How the controller forwards the requests of one route.
+/// Describes how the controller forwards the client requests of one route to a node.
 struct ForwardingPolicy: Sendable {
-    /// Whether the response lasts until the client disconnects.
+    /// Whether the response is a stream that stays open until the client disconnects.
     private(set) var isStream = false
-    /// Whether the body lists operations, which determine whether the request is a read.
+    /// Whether the body is a list of operations. Such a request is a read if all of its operations are gets.
     private(set) var listsOperations = false
-    /// The time allowed for the whole request, if the client's timeout applies only to each of its operations.
+    /// The timeout for the entire request, on routes where the client's timeout applies to each operation separately.
+    /// If `nil`, the request's deadline is derived from the client's timeout.
     private(set) var totalTime: Duration?
-    /// Whether the request is a scan, on which a healthy node may work for a fifth of the client's timeout.
+    /// Whether the request is a scan. A healthy node may spend a fifth of the client's timeout on a scan, so it is
+    /// given that much more time before it counts as slow.
     private(set) var isScan = false
 
     static let single = ForwardingPolicy()

@@ -7,7 +7,7 @@ internal import NIOHTTP1
 
 /// A client's request, prepared for forwarding. It can be sent to one node, or to several in turn.
 struct NodeCall: Sendable {
-    /// The time that is added to the client's timeout for the operation.
+    /// The time that is added to the client's timeout to get the call's deadline.
     private static let grace = Duration.seconds(2)
 
     let method: HTTPRequest.Method
@@ -23,9 +23,10 @@ struct NodeCall: Sendable {
     let deadline: NIODeadline
     let client: EventStreams.Client
     let isStream: Bool
-    /// For a request to the controller, returns whether the controller has moved since the request was made.
+    /// A check that returns whether the controller has moved since the request was made. It is `nil` unless the request
+    /// is for the controller.
     private(set) var isObsolete: (@Sendable () async -> Bool)?
-    /// How long a healthy node may take, in addition to the usual latency.
+    /// How long a healthy node may take to process the call, in addition to the usual latency.
     let workTime: Duration
 
     var isForController: Bool { isObsolete != nil }
@@ -41,7 +42,7 @@ struct NodeCall: Sendable {
         uri = target.uri
         self.body = body
         client = request.streamClient
-        // The node checks the token itself, because it knows which keys are requested.
+        // The token is forwarded for the node to check, because only the node knows which keys are requested.
         let forwardedHeaders: [HTTPField.Name] = [
             .authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID,
         ]
@@ -60,8 +61,9 @@ struct NodeCall: Sendable {
         return request
     }
 
-    /// The kinds of operations in a body; `nil` if the body cannot be parsed, which is left for the node to reject. The
-    /// body is only scanned, because a parsed document would take many times its size in memory.
+    /// Returns whether a body has gets, and whether it has other operations. Returns `nil` if the body cannot be
+    /// parsed, in which case the node rejects it. The body is only scanned, because a parsed document would take many
+    /// times its size in memory.
     private static func operations(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
         var (hasGets, hasOthers) = (false, false)
         func operation(_ json: inout JSONScanner) throws(JSONError) {
@@ -109,8 +111,8 @@ extension NodeCall {
                 fields.append((name: field.name.rawName, value: field.value))
             }
         } else if isRecovery {
-            // Treat a recovery plan as a write: a slow read is sent to several nodes, but concurrent plans block each
-            // other.
+            // Treat a request for a recovery plan as a write, so that it is sent only once. A slow read is sent to
+            // several nodes, and concurrent plans would block each other.
             isRead = false
         }
     }

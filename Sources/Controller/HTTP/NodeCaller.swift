@@ -15,8 +15,8 @@ internal import NIOSSL
 struct NodeCaller: Sendable {
     /// Response bodies up to this length are buffered; longer ones are streamed.
     private static let maximumBufferedLength = 64 << 10
-    /// The timeout for delivering a change to the controller. It is shorter than the default deadline of a call, so
-    /// that a change such as a drain cannot arrive after its caller has been advised to check the status.
+    /// The timeout for delivering a write request, such as a drain, to the controller. It is shorter than the default
+    /// deadline of a call, so that the request cannot arrive after its caller has been advised to check the status.
     private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct NodeResponse: Sendable {
@@ -27,13 +27,13 @@ struct NodeCaller: Sendable {
         var isNotReadyRejection = false
     }
 
-    /// Streams use separate connections, because they are long-lived and must not occupy the connections of other
-    /// requests.
+    /// The client for reads other than streams. Streams use `streamClient`, because they are long-lived and must not
+    /// occupy the connections of other requests.
     private let client: HTTPClient
     private let streamClient: HTTPClient
-    /// The clients for writes: one for each event loop, as `sendOnce` requires.
+    /// The clients for writes to nodes: one client for each event loop, as `HTTPClient.sendOnce` requires.
     private let writeClients: [HTTPClient]
-    /// The client for changes that are forwarded to the active controller.
+    /// The client for write requests that are forwarded to the active controller.
     private let changeClient: HTTPClient
     /// The scheme of requests to nodes: `http` or `https`.
     private let scheme: String
@@ -42,7 +42,8 @@ struct NodeCaller: Sendable {
 
     init(_ group: any EventLoopGroup, _ security: ServerSecurity, streams: EventStreams) {
         certificates = security.certificates
-        // Nodes limit the connections that they accept, so no request needs to wait for one here.
+        // The connection pool is large enough that requests need not queue here, because the nodes enforce their own
+        // connection limits.
         let settings = ConnectionSettings(connectTimeout: .seconds(1), connectionsPerHost: 4_096)
         client = settings.makeClient(on: group, tls: certificates?.client)
         streamClient = settings.makeClient(on: group, tls: certificates?.client)
@@ -95,8 +96,8 @@ struct NodeCaller: Sendable {
                 }))
     }
 
-    /// Sends a write in such a way that a failure shows whether the write was sent. The response can be large only if
-    /// the request contains gets.
+    /// Sends a write. If that fails, the error shows whether the write may have reached the node. The response is
+    /// buffered, unless the request contains gets, which can make it large, or requests streamed results.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
         let client: HTTPClient = call.isForController ? changeClient : nearestWriteClient
         if call.hasGets || call.streamsResults {
@@ -127,7 +128,8 @@ struct NodeCaller: Sendable {
         return ProblemDocument(Array(body.readableBytesView))?.code.map(ownLimits.contains) ?? false
     }
 
-    /// Relays an unbounded stream, which can be idle for up to a minute.
+    /// Returns a response that relays an unbounded stream, such as a watch, to the client. The stream can be idle for
+    /// up to a minute.
     private func watch(_ upstream: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
         var response = try streams.stream(for: call.client) { [streams] writer in
             try await StreamRelay.copy(upstream.body, to: &writer) {

@@ -8,8 +8,8 @@ internal import KVSecurity
 
 /// The endpoints for operators' requests about a node (`/nodes/{name}`), and for heartbeats.
 struct NodeEndpoints {
-    /// The limit for a heartbeat, in bytes. The largest heartbeat contains the `Holdings` of a node with 16,384
-    /// partitions, and its map.
+    /// The maximum size of a heartbeat, in bytes. The largest heartbeat contains the inventory of a node with 16,384
+    /// partitions (`Holdings`), and that node's cluster map.
     private static let maximumHeartbeatLength = 16 << 20
 
     let service: any ControllerService
@@ -57,7 +57,8 @@ struct NodeEndpoints {
         }
     }
 
-    /// Responds with 202, because so far only the request is stored, and the moves follow later.
+    /// Returns a 202 response. At this point the controller has only stored the request; the replica moves follow
+    /// later.
     private func accepted(_ operation: String, _ name: String) throws -> Response {
         try JSON.response(AcceptedDocument(node: name, accepted: operation), status: .accepted)
     }

@@ -3,8 +3,8 @@ internal import HummingbirdCore
 internal import KVHTTP
 internal import KVSecurity
 
-/// The requests that a control port accepts with the certificate of a node that is not in the map. A node sends these
-/// requests before it is a member.
+/// Decides which requests the controller's HTTP port accepts with the certificate of a node that is not in the cluster
+/// map. A node sends these requests before it has joined.
 enum OutsiderAccess {
     static func exception(for request: RequestContext) throws -> CertificateGate.Exception? {
         guard request.method == .get else { return nil }

@@ -13,7 +13,8 @@ internal import Synchronization
 /// gets no response within a short time is also sent to another node, and the first response is used. A write that may
 /// have left this process is never sent twice: its outcome is then unknown.
 final class PassThrough: Sendable {
-    /// The time after which a read is also sent to another node.
+    /// How long to wait for a node's response to a read before the read is also sent to another node (a hedged
+    /// request).
     private static let retryDelay = Duration.milliseconds(300)
     /// The maximum number of nodes that handle one read concurrently. If all nodes are slow, more requests would make
     /// them slower.
@@ -43,7 +44,7 @@ final class PassThrough: Sendable {
         let nodes = try await candidates(target.node, isStream: policy.isStream)
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
         let call = NodeCall(request, target, body, policy)
-        // A write can only be rejected before it is forwarded.
+        // Check the memory for the response now, because a write can no longer be rejected once it is forwarded.
         if !call.isRead, call.hasGets, !request.lease.hasSpace() { throw Problem.responsesFull }
         let response = try await dispatch(call, nodes)
         request.audit?.isForwarded = true
@@ -62,9 +63,10 @@ final class PassThrough: Sendable {
         return bodyLimits.limit(for: key)
     }
 
-    /// The nodes to try, in order.
+    /// Returns the nodes to try, in order. If the client has named a node, returns only that node.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
-        // Key requests must keep working while a separate controller is blocked on its disk.
+        // Key requests must keep working while a controller that runs as a separate process is blocked on its disk. Its
+        // standby then supplies the list of nodes.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let substitute: Controller? = isBlocked && service.relays == nil ? await service.standby?.controller() : nil
         let source: any ControllerService = substitute ?? service
@@ -92,17 +94,17 @@ final class PassThrough: Sendable {
         case waited(NodeEndpoint)
     }
 
-    /// The state of a call so far.
+    /// The progress of one call across the nodes that it is sent to.
     private struct Progress {
         var remainingNodes: ArraySlice<NodeEndpoint>
         /// The nodes that have received the call and have not responded.
         var inFlight: [NodeEndpoint] = []
-        /// A node's rejection that may not apply to other nodes.
+        /// The latest rejection that may not apply to other nodes. The client receives it if no other node responds.
         var rejection: Response?
         var isLate = false
     }
 
-    /// Sends the call to the first node. It tries further nodes if a node is unreachable or, for a read, slow.
+    /// Sends the call to the first of `nodes`. Tries the next node if a node is unreachable or, for a read, slow.
     private func dispatch(_ call: NodeCall, _ nodes: [NodeEndpoint]) async throws -> Response {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
@@ -113,7 +115,7 @@ final class PassThrough: Sendable {
                     progress.inFlight.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
-                        // Ignore the cancellation, which means that there is already a response.
+                        // Ignore a cancellation, which means that the call already has its result.
                         do { try await Task.sleep(for: PassThrough.retryDelay + call.workTime) } catch {}
                         return .waited(node)
                     }
@@ -177,7 +179,7 @@ final class PassThrough: Sendable {
         return nil
     }
 
-    /// The error if no node responded. Nothing was written.
+    /// Returns the error for a call to which no node responded. Nothing was written in that case.
     private static func problem(_ progress: Progress) -> Problem {
         progress.isLate
             ? .serviceUnavailable("timeout", "no node responded in time")

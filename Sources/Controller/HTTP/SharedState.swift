@@ -3,8 +3,8 @@ internal import KVHTTP
 internal import KVSystem
 internal import Synchronization
 
-/// The cluster's state for all open streams. It is sampled twice a second and encoded once, however many streams there
-/// are.
+/// Samples the cluster's state for all open streams. The state is sampled twice a second and encoded once, however many
+/// streams there are.
 actor SharedState {
     static let interval = Duration.milliseconds(500)
 
@@ -28,9 +28,9 @@ actor SharedState {
     }
 }
 
-/// The state at one moment. Each encoding is computed when the first stream needs it.
+/// The cluster's state at one moment. Each encoding is computed when the first stream needs it, and then cached.
 final class StateSample: Sendable {
-    /// When the next sample is due.
+    /// The time at which this sample expires and the next sample is taken.
     let end = ContinuousClock.now + SharedState.interval
     let state: StateDocument
     let stateWithoutTimes: StateDocument
@@ -54,7 +54,7 @@ final class StateSample: Sendable {
         }
     }
 
-    /// The encoded changes since `other`; `nil` if only times have changed.
+    /// Returns the encoded changes since `other`; `nil` if nothing but the time fields has changed.
     func encodedChanges(since other: StateSample) throws -> [UInt8]? {
         guard number != other.number, stateWithoutTimes != other.stateWithoutTimes else { return nil }
         guard other.number + 1 == number else { return try JSON.encode(StateChanges(from: other, to: self)) }

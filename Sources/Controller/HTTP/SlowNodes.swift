@@ -6,7 +6,7 @@ internal import Synchronization
 /// The nodes that have recently been slow to respond to a request. A hung node accepts connections but never responds,
 /// so other nodes are tried first until the controller notices its missing heartbeats.
 final class SlowNodes: Sendable {
-    /// How long a node is avoided. After that, its missing heartbeats show the problem.
+    /// How long a slow node is avoided. By then, the controller has noticed the missing heartbeats of a hung node.
     private static let penaltyDuration = TimeAmount.seconds(3)
 
     private let until = Mutex<[String: NIODeadline]>([:])
@@ -23,7 +23,8 @@ final class SlowNodes: Sendable {
         until.locked { if !$0.isEmpty { $0[node.name] = nil } }
     }
 
-    /// The nodes in order of preference: those that are neither doubtful nor recently slow come first.
+    /// Returns the nodes in order of preference. Nodes that have not been slow recently, and do not have `isDoubtful`
+    /// set, come first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
         let slow = until.locked { until in
             let now = NIODeadline.now()

@@ -5,13 +5,14 @@ internal import KVDocuments
 internal import KVHTTP
 internal import NIOCore
 
-/// `/stream` and `/events`: the state and events of the cluster, as server-sent events. Every stream polls at its own
-/// pace, so a slow reader costs no memory and loses no event. Streams close after `EventStreams.end`.
+/// Serves `/stream` and `/events`: the state and events of the cluster, as server-sent events. Every stream polls at
+/// its own pace, so a slow reader costs no memory and loses no event. All streams close once `EventStreams.end` has
+/// been called.
 final class StateStreams: Sendable {
     private static let interval = SharedState.interval
-    /// The longest time without a state message, in intervals.
+    /// The maximum number of polls between two state messages.
     private static let statePeriod = 4
-    /// The time between the comments that keep an idle stream alive, in intervals.
+    /// The number of polls without an event after which a keep-alive comment is sent.
     private static let heartbeatPeriod = 20
 
     private let service: any ControllerService
@@ -38,7 +39,7 @@ final class StateStreams: Sendable {
         return try await changes(from: try start(request, nil), for: request.streamClient)
     }
 
-    /// Sends the whole state on every change, and at least every 2 seconds.
+    /// Returns a stream that sends the full state on every change, and at least every 2 seconds.
     func state(for client: EventStreams.Client = .unauthenticated) throws -> Response {
         try streams.stream(for: client) { [self] writer in
             var sent: StateSample?
@@ -55,8 +56,8 @@ final class StateStreams: Sendable {
         }
     }
 
-    /// Sends the whole state once, and then its changes and the events. If nothing has changed, it sends an empty
-    /// change every 2 seconds.
+    /// Returns a stream that sends the full state once, and then the state's changes and the events. If nothing has
+    /// changed, the stream sends an empty change every 2 seconds.
     private func changes(from start: UInt64?, for client: EventStreams.Client) async throws -> Response {
         let start = try await position(start)
         return try streams.stream(for: client) { [self] writer in
@@ -108,8 +109,8 @@ final class StateStreams: Sendable {
         return try await follow(from: try start(request, after), for: request.streamClient)
     }
 
-    /// The ID of the event after which a stream starts: the last event that the client received before its connection
-    /// broke, or else `wanted`.
+    /// Returns the ID of the event after which a stream starts: the last event that the client received before its
+    /// connection broke (`Last-Event-ID`), or else `wanted`.
     private func start(_ request: RequestContext, _ wanted: UInt64?) throws(Problem) -> UInt64? {
         guard let text = request.headers[.lastEventID] else { return wanted }
         guard let number = UInt64(text) else {
@@ -118,8 +119,8 @@ final class StateStreams: Sendable {
         return number
     }
 
-    /// Returns `start` or, without it, the newest event's ID, so that the stream starts now. `nil` while the controller
-    /// is blocked.
+    /// Returns `start` if it is set. Otherwise returns the newest event's ID, so that the stream starts now, or `nil`
+    /// while the controller is blocked.
     private func position(_ start: UInt64?) async throws -> UInt64? {
         if let start { return start }
         return try await events(after: nil, limit: 1).map { $0.last?.id ?? 0 }

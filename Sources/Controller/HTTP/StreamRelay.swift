@@ -2,12 +2,13 @@ internal import AsyncHTTPClient
 internal import HummingbirdCore
 internal import NIOCore
 
-/// Copies a stream from a node or the active controller. The source may be idle for a long time, or hang.
+/// Copies a streamed response from a node, or from the active controller, to a client. The source may be idle for a
+/// long time, or hang.
 enum StreamRelay {
     private static let pollInterval = Duration.milliseconds(250)
 
-    /// Copies `body` to `writer` until it ends or `isOver` returns `true`. It holds one part at a time, so a slow
-    /// client costs no memory.
+    /// Copies `body` to `writer` until the body ends or `isOver` returns `true`. Only one part of the body is buffered
+    /// at a time, so a slow client costs no memory.
     static func copy(
         _ body: HTTPClientResponse.Body, to writer: inout any ResponseBodyWriter,
         until isOver: @escaping @Sendable () async -> Bool

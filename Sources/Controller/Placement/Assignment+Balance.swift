@@ -1,13 +1,13 @@
 public import KVProtocols
 
 extension Assignment {
-    /// The assignment closest to `current` in which each partition's replicas are in as many zones as possible, outer
-    /// zones first, and replicas and preferred leaders are distributed by weight. With equal weights, the counts of any
-    /// two nodes differ by at most one. Zones take precedence: where they leave no choice, the counts can differ by
-    /// more.
+    /// Returns the balanced assignment that is closest to `current`. Each partition's replicas are spread over as many
+    /// zones as possible, outer zones first, and replicas and preferred leaders are distributed by node weight. With
+    /// equal weights, the counts of any two nodes differ by at most one. Zones take precedence: where they leave no
+    /// choice, the counts can differ by more.
     ///
-    /// Moves no more replicas than necessary. Members that may not keep their replicas are left to `repaired`. A move
-    /// examines only the partitions of the nodes involved.
+    /// Moves no more replicas than necessary. Members that may not keep their replicas are not replaced here;
+    /// `repaired` does that. Choosing a move examines only the partitions of the nodes involved.
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         var balance = Balance(current, roster: Roster(nodes), replicas: replicas)
         balance.spreadOverZones()
@@ -17,7 +17,7 @@ extension Assignment {
     }
 }
 
-/// An assignment that is being rebalanced.
+/// Rebalances an assignment step by step. Nodes are identified by their index in `roster`.
 private struct Balance {
     private(set) var sets: [[NodeID]]
     private let roster: Roster
@@ -25,9 +25,9 @@ private struct Balance {
     private let wantedZones: [Int]
     private var load: [Int]
     private var leads: [Int]
-    /// `sets` as positions in `roster`, without the nodes that no longer exist.
+    /// The member sets of `sets` as indexes in `roster`, without the nodes that no longer exist.
     private var positions: [[Int]]
-    /// For each node, the partitions that it leads and those that it follows, in ascending order.
+    /// For each node, the partitions that it leads, in ascending order.
     private var led: [[Int]]
     private var followed: [[Int]]
     /// `isBlocked[a][b]` is true if node `a` is known to have no replica that node `b` may take.
@@ -83,7 +83,7 @@ private struct Balance {
         }
     }
 
-    /// Whether `new` can take the replica of `old` without reducing the partition's spread over zones.
+    /// Whether the partition's replica can move from node `old` to node `new` without reducing its spread over zones.
     private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
         let members = positions[partition]
         return !members.contains(new) && !roster.isExcluded(new, by: members, without: old)
@@ -166,8 +166,9 @@ private struct Balance {
         return nil
     }
 
-    /// A breadth-first search for the nearest node that leads too few partitions compared with `start`. An edge goes
-    /// from a partition's leader to each of its other members.
+    /// Returns the leadership transfers that lead from `start` to the nearest node that leads too few partitions
+    /// compared with `start`. The search is breadth-first, and an edge goes from a partition's leader to each of its
+    /// other members.
     private func shortestPath(from start: Int) -> [Hop]? {
         var hopTo: [Hop?] = Array(repeating: nil, count: roster.nodes.count)
         var queue = [start]

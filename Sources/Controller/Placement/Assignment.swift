@@ -1,13 +1,14 @@
 public import KVProtocols
 
-/// Assigns nodes to partitions, with the preferred leader first. All functions are deterministic: they depend only on
-/// their arguments, including the order of the elements.
+/// Assigns nodes to partitions. An assignment has one member set for each partition, and each set lists the preferred
+/// leader first. All functions are deterministic: they depend only on their arguments, including the order of the
+/// elements.
 public enum Assignment {
-    /// The first map: partition p is placed on nodes p, p+1, ... modulo the number of nodes. Nodes in a zone that the
-    /// partition already uses are skipped as long as there are alternatives.
+    /// Returns the assignment for a new cluster: partition p is placed on nodes p, p+1, ... modulo the number of nodes.
+    /// Nodes in a zone that the partition already uses are skipped as long as there are alternatives.
     ///
-    /// With fewer nodes than `replicas`, the sets are smaller. O(partitions + nodes^2), plus `balanced` with zones or
-    /// weights.
+    /// With fewer nodes than `replicas`, the member sets are smaller. O(partitions + nodes^2), plus the cost of
+    /// `balanced` if there are zones or weights.
     public static func initial(nodes: [PlacementNode], partitions: Int, replicas: Int) -> [[NodeID]] {
         let roster = Roster(nodes)
         guard !nodes.isEmpty else { return Array(repeating: [], count: partitions) }
@@ -38,7 +39,8 @@ public enum Assignment {
         repaired(current, nodes: nodes, replicas: replicas, space: .unlimited).sets
     }
 
-    /// Like the public `repaired`, but uses only substitutes that have enough disk space.
+    /// Like the public `repaired`, but uses only substitutes that have enough disk space. Also returns the partitions
+    /// that lack a replica because of a shortage of space.
     package static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int, space: SpaceBudget)
         -> (sets: [[NodeID]], shortage: SpaceShortage)
     {
@@ -76,7 +78,7 @@ public enum Assignment {
                 while kept.count > members.count { roster.position(of: kept.removeLast()).map { load[$0] -= 1 } }
             }
             space.charge(partition, to: kept.filter { !members.contains($0) })
-            // Live members come before those that are down.
+            // If there are too few substitutes, departing members stay in the set, live members first.
             let leaving = members.filter { !kept.contains($0) }
             let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }
             result[partition] = isolation.fill(kept, to: min(members.count, replicas), from: inOrder, like: [members])

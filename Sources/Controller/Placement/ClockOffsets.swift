@@ -1,6 +1,7 @@
 public import KVProtocols
 
-/// The offsets of the nodes' wall clocks from the controller's, measured from their heartbeats. Pure.
+/// Tracks the offsets of the nodes' wall clocks from the controller's clock, measured from their heartbeats. It reads
+/// no clock itself: the time is an input.
 ///
 /// A heartbeat carries the time at which it was sent, so a delayed heartbeat makes a clock appear to be behind, and
 /// never ahead. The highest offset of the last few seconds is used, because it comes from the fastest heartbeat.
@@ -14,7 +15,8 @@ public struct ClockOffsets: Sendable {
         var since: Int
     }
 
-    /// A wrong clock, or a pair of clocks of which one is wrong.
+    /// A clock that differs too much from the other clocks. If `isCertain` is `false`, either this clock or the
+    /// controller's clock may be the wrong one.
     public struct Deviation: Hashable, Sendable {
         /// The node, or `nil` for the controller.
         public var node: NodeID?
@@ -29,9 +31,10 @@ public struct ClockOffsets: Sendable {
 
     public init() {}
 
+    /// Records the offset that was measured from one heartbeat.
     /// - Parameters:
-    ///   - ahead: the node's clock minus the controller's, in milliseconds.
-    ///   - now: monotonic milliseconds.
+    ///   - ahead: the node's clock minus the controller's clock, in milliseconds.
+    ///   - now: the time of a monotonic clock, in milliseconds.
     public mutating func note(_ node: NodeID, ahead: Int, now: Int) {
         guard var entry = entries[node], now - entry.since < 2 * Self.windowMilliseconds else {
             entries[node] = Entry(highest: ahead, since: now)
@@ -46,8 +49,8 @@ public struct ClockOffsets: Sendable {
 
     public mutating func forget(_ node: NodeID) { entries[node] = nil }
 
-    /// The clocks that differ from the majority by more than `toleranceMilliseconds` milliseconds, among `nodes` and
-    /// the controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
+    /// Returns the clocks that differ from the majority by more than `toleranceMilliseconds`, among `nodes` and the
+    /// controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
     public func deviations(of nodes: [NodeID], toleranceMilliseconds: Int) -> [Deviation] {
         let ahead = nodes.compactMap { node in
             entries[node].map { (node: node, milliseconds: max($0.highest, $0.before ?? $0.highest)) }

@@ -1,8 +1,8 @@
 package import KVProtocols
 
-/// Determines which operations each partition can serve now, and how many more failures it survives. It is the only
-/// implementation of this rule: the health status, the metrics, the console, policy forecasts and recovery all use it.
-/// Pure.
+/// Determines which operations each partition can serve now, and how many more failures it survives. This is the only
+/// implementation of these rules: the health status, the metrics, the console, policy forecasts and recovery all use
+/// it. The results depend only on the initializer's arguments.
 package struct ClusterHealth: Sendable {
     package struct Node: Sendable {
         package var zone: String
@@ -18,8 +18,9 @@ package struct ClusterHealth: Sendable {
         package var unreachable: Set<NodeID> = []
         /// The nodes whose link to this node keeps breaking. The failure tolerance must not rely on such a link.
         package var unstable: [NodeID] = []
-        /// The partitions in which the node is a synced leader. With a small read quorum, it can remain the leader
-        /// although a node that it cannot reach has elected itself with a higher ballot.
+        /// The partitions that the node leads, and for which it has finished its sync. With a small read quorum, the
+        /// node can remain the leader even though another node, which it cannot reach, has been elected with a higher
+        /// ballot.
         package var leads: Set<Int> = []
 
         package init(zone: String = "") { self.zone = zone }
@@ -37,22 +38,26 @@ package struct ClusterHealth: Sendable {
         package var copies: Int
         /// Whether a replica is down, stopping or corrupt.
         package var lacksReplica: Bool
-        /// Whether the leader reports that every member has every record; `nil` without a report for this membership.
+        /// Whether the leader reports that every member has every record; `nil` if there is no report for the current
+        /// membership.
         package var isInSync: Bool?
     }
 
-    /// How many more failures a partition survives, whichever nodes they hit.
+    /// How many more failures a partition survives in the worst case.
     package struct Tolerance: Hashable, Sendable {
         package var nodes: Int
-        /// `nil` unless the nodes are in several zones. Nested zones count at the outermost level that differs.
+        /// The number of zones that may fail; `nil` unless the nodes are in several zones. Nested zones are counted at
+        /// the outermost level that has several zones.
         package var zones: Int?
     }
 
-    /// How much of a partition's data its intact replicas are known to hold.
+    /// How much of a partition's data its intact replicas are known to hold. A replica is intact if its node is up and
+    /// the replica is not quarantined.
     package enum Survivors: Comparable, Sendable {
         /// The intact replicas form read and write quorums.
         case quorum
-        /// The intact replicas have every acknowledged write, but the missing replicas could still serve reads.
+        /// The intact replicas have every acknowledged write, but no quorum. The missing replicas may still be serving
+        /// reads.
         case complete
         /// An acknowledged write may be only on the missing replicas.
         case uncertain
@@ -66,9 +71,9 @@ package struct ClusterHealth: Sendable {
     private let zoneLevels: [[NodeID: String]]
 
     /// - Parameters:
-    ///   - policy: applies to memberships without quorum sizes of their own.
-    ///   - nodes: a member that is absent here no longer exists.
-    ///   - leaders: one entry per partition, or none.
+    ///   - policy: supplies the quorum sizes for memberships that specify none.
+    ///   - nodes: the state of each node. A member that is missing from this dictionary no longer exists.
+    ///   - leaders: the leader's report for each partition, or an empty array.
     package init(
         partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?] = []
     ) {
@@ -136,15 +141,15 @@ package struct ClusterHealth: Sendable {
     // MARK: Data
 
     /// Classifies the intact replicas of a membership. During a move, both member sets are checked, each with its own
-    /// quorum sizes. The previous set has the older writes, and the new set shows whether the move has finished
-    /// unnoticed. A replica that is being rebuilt is only in the new set.
+    /// quorum sizes. The previous set has the older writes, and the new set shows whether the move has already finished
+    /// without the controller's knowledge. A replica that is being rebuilt is only in the new set.
     package func survivors(of membership: Membership, in index: Int) -> Survivors {
         let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
         if membership.canWork(with: intact, policy: policy) { return .quorum }
         return membership.intersectsEveryWriteQuorum(intact, policy: policy) ? .complete : .uncertain
     }
 
-    // MARK: Further failures
+    // MARK: Failure tolerance
 
     /// How many more failures the partition survives with both reads and writes working. A failure may hit the leader,
     /// and an election needs both quorums. Storing a value also needs a write quorum of disks that are not full.
@@ -175,7 +180,7 @@ package struct ClusterHealth: Sendable {
         return nil
     }
 
-    /// The reliable voters of a member set.
+    /// The reliable voters of a member set, and how many of them may fail.
     private struct Margin {
         let voters: [NodeID]
         /// The number of voters that must remain.
@@ -191,7 +196,7 @@ package struct ClusterHealth: Sendable {
             writeQuorum: margin.writeQuorum)
     }
 
-    /// One margin for each active member set.
+    /// Returns one `Margin` for each of the partition's member sets, of which there are two during a move.
     private func margins(_ index: Int) -> [Margin] {
         let membership: Membership = partitions[index]
         let sets: [([NodeID]?, Quorum?)] = [

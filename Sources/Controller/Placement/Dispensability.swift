@@ -1,14 +1,16 @@
 package import KVProtocols
 
-/// Decides whether the cluster can work without a node. Each purpose has different requirements for the other nodes.
+/// Decides whether the cluster can do without a node, so that the node may be wiped, drained or stopped, or may rejoin
+/// empty. Each of these purposes places different requirements on the other nodes.
 package struct Dispensability: Sendable {
     package enum Purpose: Hashable, Sendable {
         /// The node discards data that it still has. Every other replica must be healthy and complete.
         case wipe
         /// The node has already lost data and rejoins empty. The other replicas must form a read quorum.
         ///
-        /// Only nodes that sent a heartbeat after the loss was noticed are counted. When several machines are restored
-        /// from backups together, each looked intact a moment ago, and none may rely on another restored machine.
+        /// Only nodes that sent a heartbeat after the given time, at which the loss was noticed, are counted. If
+        /// several machines are restored from backups together, their earlier heartbeats make them look intact, but no
+        /// restored machine may rely on another one.
         case rejoin(doubtedSince: Int)
         /// The node's replicas move away. Enough other nodes must accept replicas.
         case drain
@@ -40,7 +42,8 @@ package struct Dispensability: Sendable {
         /// Whether the node sends heartbeats but cannot vote, for example because its disk hangs.
         package var isUnresponsive = false
         package var isRejected = false
-        /// With `isolate_zones`, the zone whose nodes count as one; otherwise empty.
+        /// The node's zone if the `isolate_zones` setting is on; otherwise empty. All nodes of such a zone count as one
+        /// node, because the zone may hold only one replica of a partition.
         package var isolatedZone: String = ""
         /// The partitions whose replica on this node is corrupt.
         package var quarantined: Set<Int> = []
@@ -57,8 +60,8 @@ package struct Dispensability: Sendable {
     private let leaders: [MovePlanner.Leader?]
 
     /// - Parameters:
-    ///   - policy: applies to memberships without quorum sizes of their own.
-    ///   - leaders: one entry per partition.
+    ///   - policy: supplies the quorum sizes for memberships that specify none.
+    ///   - leaders: the leader's report for each partition.
     package init(
         partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?]
     ) {
@@ -68,7 +71,7 @@ package struct Dispensability: Sendable {
         self.leaders = leaders
     }
 
-    /// Why the cluster needs the node; `nil` if it can work without the node. O(partitions).
+    /// Returns the reason why the cluster needs the node; `nil` if the cluster can work without it. O(partitions).
     package func obstacle(to purpose: Purpose, _ node: NodeID) -> Obstacle? {
         let held = partitions.indices.filter { partitions[$0].contains(node) }
         switch purpose {

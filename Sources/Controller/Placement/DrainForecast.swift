@@ -1,7 +1,7 @@
 public import KVProtocols
 
-/// Predicts where a node's replicas would move if it were drained now and nothing else happened. It runs the real
-/// planner, with moves that finish immediately.
+/// Predicts where a node's replicas would move if the node were drained now and nothing else happened. The forecast
+/// runs the real `MovePlanner`, and assumes that every move finishes immediately.
 public struct DrainForecast {
     /// How many replicas each node would get.
     public private(set) var received: [NodeID: Int] = [:]
@@ -10,7 +10,7 @@ public struct DrainForecast {
     /// The replicas that would stay on the node for lack of space elsewhere.
     package private(set) var shortage = SpaceShortage()
 
-    /// O(partitions × nodes) for each round; two or three rounds are usual.
+    /// Computes the forecast in rounds of planning, usually two or three. Each round is O(partitions × nodes).
     public init(draining node: NodeID, _ input: MovePlanner.Input) {
         var input = input
         input.isHalted = false

@@ -1,7 +1,7 @@
 public import KVProtocols
 
-/// Detects failed nodes from heartbeats. Pure: the time, in milliseconds of a monotonic clock, is an input, and the
-/// same inputs give the same results.
+/// Detects failed nodes from heartbeats. It is deterministic and reads no clock: the caller passes the time, in
+/// milliseconds of a monotonic clock.
 ///
 /// A pause of the detector's own process does not count against the nodes: a gap between two calls of `step` that is
 /// longer than `Limits.stall` is ignored.
@@ -44,7 +44,7 @@ public struct FailureDetector: Sendable {
         public var condition: Condition
         /// The time of the node's last heartbeat, or else the time at which monitoring started.
         public var lastHeard: Int
-        /// When the node came up or went down, whichever was last.
+        /// The time at which the node last came up or went down.
         public var since: Int
         /// Whether the node itself reports that it can't make writes durable.
         public var isFailing: Bool
@@ -58,7 +58,8 @@ public struct FailureDetector: Sendable {
     }
 
     public let limits: Limits
-    /// Live nodes whose heartbeats cannot arrive. Missing heartbeats make them suspect, but not down.
+    /// The nodes that are known to be running, but whose heartbeats cannot reach the controller. Missing heartbeats
+    /// make these nodes suspect, but not down.
     package var exempt: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
     private var expectedStops: [NodeID: Int] = [:]
@@ -85,7 +86,8 @@ public struct FailureDetector: Sendable {
         entries[node] = Status(condition: .up, lastHeard: now, since: now, isFailing: false)
     }
 
-    /// Assumes that the node may be stopping, until it sends a heartbeat at least `settleAfter` later.
+    /// Records that the node may be stopping. A heartbeat that arrives at least `settleAfter` later clears this
+    /// expectation.
     package mutating func expectStop(of node: NodeID, now: Int) { expectedStops[node] = now }
 
     package func expectsStop(of node: NodeID) -> Bool { expectedStops[node] != nil }

@@ -1,12 +1,14 @@
-/// Distinguishes partitions that have lost their leader from those in a planned leader change. Each planned change
-/// takes an election, and nodes report the result one heartbeat later. Pure: the time is an input.
+/// Distinguishes partitions that have lost their leader from those in a planned leader change. A planned change also
+/// leaves a gap, because it takes an election, and nodes report the result one heartbeat later. This type reads no
+/// clock: the time is an input.
 ///
-/// Time without a leader accumulates, and decays at a quarter of that rate while there is a leader. A partition that
-/// has a leader only briefly therefore counts as faulty, but a partition that moves several times in a row does not.
+/// A partition's time without a leader accumulates, and decays at a quarter of that rate while there is a leader. A
+/// partition that has a leader only briefly therefore counts as faulty, but a partition that moves several times in a
+/// row does not.
 public struct LeadershipGaps: Sendable {
     private static let decayDivisor = 4
-    /// The maximum time that one step counts, in milliseconds. A longer gap means that the controller's own process was
-    /// paused.
+    /// The maximum elapsed time that one call of `step` counts, in milliseconds. A longer time between two calls means
+    /// that the controller's own process was paused.
     private static let maximumStepMilliseconds = 1_000
 
     /// The time without a leader, in milliseconds, from which a gap counts as a fault. It is longer than any planned

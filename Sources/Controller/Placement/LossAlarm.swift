@@ -3,7 +3,7 @@ public import KVProtocols
 /// Detects that at least half of the nodes have failed together. A network partition or a power failure is then more
 /// likely than so many broken machines, and moving replicas would needlessly overload the remaining nodes.
 ///
-/// The alarm stays raised until fewer than half of the nodes are still down, or an operator acknowledges it.
+/// The alarm stays raised until fewer than half of the nodes are still down, or an operator acknowledges the alarm.
 public struct LossAlarm: Sendable {
     /// A node that is down and still holds replicas.
     public struct Loss: Hashable, Sendable {
@@ -22,7 +22,7 @@ public struct LossAlarm: Sendable {
         case cleared
     }
 
-    /// Failures within this many milliseconds before the latest one count as simultaneous.
+    /// The time window in which failures count as simultaneous, in milliseconds. The window ends at the latest failure.
     public let window: Int
     /// The nodes that failed together, sorted by ID; empty while there is no alarm.
     public private(set) var nodes: [NodeID] = []
@@ -61,7 +61,8 @@ public struct LossAlarm: Sendable {
         return .raised(nodes)
     }
 
-    /// Accepts that the replicas of the failed nodes are to be rebuilt. The same failures do not raise the alarm again.
+    /// Clears the alarm, because the operator accepts that the replicas of the failed nodes will be rebuilt. The same
+    /// failures do not raise the alarm again.
     /// - Returns: `false` if there is no alarm.
     public mutating func acknowledge() -> Bool {
         guard isRaised else { return false }

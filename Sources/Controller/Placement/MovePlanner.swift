@@ -1,9 +1,11 @@
 public import KVProtocols
 
-/// Decides the next memberships: completes moves, re-replicates after failures, drains nodes, and rebalances. It takes
-/// at most one step per partition in each call, and is deterministic.
+/// Decides the next memberships: completes moves, re-replicates after failures, drains nodes, and rebalances. A move
+/// changes a partition's members through a joint membership, which lists both the previous and the new member set. The
+/// planner is deterministic, and takes at most one step per partition in each call.
 ///
-/// It never changes the previous set of a move, and takes no step after which a member set would lack a live quorum.
+/// The planner never changes the previous member set of a move, and takes no step after which a member set would lack a
+/// live quorum.
 public struct MovePlanner: Sendable {
     /// A node as the planner sees it. A member that is missing from `Input.nodes` no longer exists.
     public struct Node: Hashable, Sendable {
@@ -31,12 +33,13 @@ public struct MovePlanner: Sendable {
         }
     }
 
-    /// The last report of a partition's live leader with the highest ballot.
+    /// The latest report from a partition's leader. If several live nodes claim to lead, it is the report with the
+    /// highest ballot.
     public struct Leader: Hashable, Sendable {
         public var epoch: UInt64
         public var isSynced: Bool
-        /// The partition's leader, which copies the data. If it is `nil`, the move is not counted against a sender's
-        /// limit.
+        /// The partition's leader, which copies the data during a move. If `nil`, the move does not count against any
+        /// node's limit for sending.
         public var node: NodeID?
         /// Members that are not known to have every record.
         public var lagging: [NodeID]
@@ -51,17 +54,18 @@ public struct MovePlanner: Sendable {
 
     public struct Input: Hashable, Sendable {
         public var partitions: [Membership]
-        /// The nodes in the order in which the first map places them.
+        /// The nodes, in the order in which `Assignment.initial` places partitions on them.
         public var nodes: [Node]
-        /// The desired number of members per partition, and the quorums for memberships without sizes of their own.
+        /// The desired number of members per partition, and the quorum sizes for memberships that specify none.
         public var policy: ReplicationPolicy
-        /// The quorum sizes that memberships should have; `nil` while the cluster level does not support them.
+        /// The quorum sizes that memberships should specify; `nil` while the cluster version does not support quorum
+        /// sizes in memberships.
         public var quorum: Quorum?
         /// Nodes that are about to be stopped, and whose leadership must be transferred to other nodes.
         public var yielding: Set<NodeID> = []
         /// The nodes whose replica is corrupt, by partition.
         public var quarantined: [Int: Set<NodeID>] = [:]
-        /// One entry for each partition; `nil` where no live node reports that it leads.
+        /// The leader's report for each partition; `nil` where no live node reports that it is the leader.
         public var leaders: [Leader?]
         /// Whether an alarm prevents new moves. Moves in progress can still complete.
         public var isHalted: Bool
@@ -94,11 +98,11 @@ public struct MovePlanner: Sendable {
     public struct Step: Hashable, Sendable {
         public enum Kind: Hashable, Sendable {
             case start(Reason)
-            /// The leader has reported that a write quorum of the members has every record, and so does every new
-            /// member that is up.
+            /// The move completes. The leader has reported that a write quorum of the members has every record, and
+            /// that every new member that is up has them too.
             case finish
-            /// Another node replaces a new member that has failed, or the move of a recovery drops a new member that
-            /// lacks the space.
+            /// The move gets different members: another node replaces a new member that has failed, or a move that a
+            /// recovery started drops a new member that lacks disk space.
             case retarget
             /// The move is reverted, because all previous members are up again, or a new member has run out of space.
             case revert
@@ -116,27 +120,27 @@ public struct MovePlanner: Sendable {
     public let limit: Int
     /// The maximum number of concurrent moves in which one node receives a replica. The same limit applies to sending.
     public let limitPerNode: Int
-    /// The number of partitions that should move but have not started, as of the last `plan`. They wait because of the
-    /// limits, too few live members, a cluster that is not yet stable, or an alarm.
+    /// The number of partitions that should move but have not started, as of the last call of `plan`. They wait because
+    /// of the concurrency limits, too few live members, a cluster that is not yet stable, or an alarm.
     public var waiting: Int { waitingRepairs + waitingRebalances }
-    /// The repairs and drains that wait for space, as of the last `plan`. `waiting` does not include them.
+    /// The repairs and drains that wait for disk space, as of the last call of `plan`. `waiting` does not include them.
     package private(set) var shortage = SpaceShortage()
     private var waitingRepairs = 0
     private var waitingRebalances = 0
     /// Partitions whose move replaces a failed member, and becomes unnecessary if that member returns.
     private var repairing: Set<Int> = []
 
-    /// - Parameter repairing: the partitions whose current move replaces failed members, as far as the state from
-    ///   before a restart shows. Any other current move is completed like a planned move.
+    /// - Parameter repairing: the partitions whose move in progress replaces failed members, according to the state
+    ///   that was stored before the controller restarted. Any other move in progress is completed like a planned move.
     public init(limit: Int = 8, limitPerNode: Int = 4, repairing: Set<Int> = []) {
         self.limit = max(1, limit)
         self.limitPerNode = max(1, limitPerNode)
         self.repairing = repairing
     }
 
-    /// The next steps: first those for moves in progress, then evictions, leadership transfers, repairs, drains and
-    /// rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the partitions that
-    /// have the fewest live members.
+    /// Returns the next steps: first the steps for moves in progress, then evictions, leadership transfers, repairs,
+    /// drains and rebalancing. Each group is in order of partition, except that `repairAndDrain` starts with the
+    /// partitions that have the fewest live members.
     public mutating func plan(_ input: Input) -> [Step] {
         var pass = PlannerPass(input, limit: limit, limitPerNode: limitPerNode)
         repairing = repairing.filter { $0 < input.partitions.count && input.partitions[$0].isJoint }

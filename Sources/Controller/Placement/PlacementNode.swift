@@ -14,7 +14,7 @@ public struct PlacementNode: Hashable, Sendable {
     /// The node's share of replicas and of preferred leaders, compared with the other nodes: weight 200 gets twice as
     /// many as weight 100. At least 1.
     public var weight: Int
-    /// Whether the node must not share a partition with another node of the same zone.
+    /// Whether the node must not share a partition with another node of the same zone (the `isolate_zones` setting).
     package var excludesSiblings: Bool = false
 
     /// The default weight.
@@ -43,7 +43,8 @@ public struct PlacementNode: Hashable, Sendable {
 }
 
 /// A list of nodes that identifies nodes and zones by index, so that the loops of `Assignment` compare integers. The
-/// nodes keep the order in which they were given.
+/// nodes keep the order in which they were given. A node's load is a number of replicas or leaderships, divided by the
+/// node's weight.
 struct Roster {
     let nodes: [PlacementNode]
     let zones: Zones
@@ -71,8 +72,7 @@ struct Roster {
         left * nodes[other].weight < right * nodes[one].weight
     }
 
-    /// Sorts the positions in ascending order of `count` relative to their nodes' weights. Ties are ordered by
-    /// position.
+    /// Returns the node indexes in ascending order of `count` divided by the node's weight. Ties are ordered by index.
     func ascending(_ positions: [Int], by count: (Int) -> Int) -> [Int] {
         positions.sorted { left, right in
             let (lefts, rights) = (count(left) * nodes[right].weight, count(right) * nodes[left].weight)
@@ -80,19 +80,20 @@ struct Roster {
         }
     }
 
-    /// Whether moving one replica from `old` to `new` brings both nodes closer to their shares. With equal weights,
-    /// that is the case if `old` has at least two more replicas than `new`. Repeating such moves terminates, and yields
-    /// the shares of Webster's apportionment method.
+    /// Whether moving one replica from `old` to `new` brings both nodes closer to their weighted shares. With equal
+    /// weights, that is the case if `old` has at least two more replicas than `new`. Repeating such moves terminates,
+    /// and yields the shares of Webster's apportionment method.
     func improvesBalance(_ load: [Int], from old: Int, to new: Int) -> Bool {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }
 
-    /// Whether zone isolation keeps the node out of a set, ignoring the member `leaving`.
+    /// Whether zone isolation forbids adding the node to `members`. The member `leaving` is ignored.
     func isExcluded(_ node: Int, by members: [Int], without leaving: Int? = nil) -> Bool {
         nodes[node].excludesSiblings && members.contains { $0 != leaving && zones.areSame(node, $0) }
     }
 
-    /// The best node for another replica: the least zone overlap with `members`, then the lowest relative load.
+    /// Returns the best node for another replica: the node with the least zone overlap with `members`, and among those,
+    /// the node with the lowest load for its weight.
     func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
         var best: (node: Int, overlap: Int)?
         for node in nodes.indices where nodes[node].accepts && !members.contains(node) && !excluded.contains(node) {

@@ -15,7 +15,7 @@ struct PlannerPass {
     private let limit: Int
     private let limitPerNode: Int
     private var inFlight = 0
-    /// The number of moves in progress in which each node receives a replica, and in which it sends one.
+    /// For each node, the number of moves in progress in which it receives a replica.
     private var receiving: [NodeID: Int] = [:]
     private var sending: [NodeID: Int] = [:]
 
@@ -33,7 +33,8 @@ struct PlannerPass {
         for partition in partitions.indices { count(partition, by: 1) }
     }
 
-    /// Adds the partition's move to the counts for the limits, or subtracts it.
+    /// Adds the partition's move, if any, to the counts of moves in progress if `change` is 1, or subtracts it if
+    /// `change` is -1.
     private mutating func count(_ partition: Int, by change: Int) {
         let membership = partitions[partition]
         guard membership.isJoint else { return }
@@ -42,8 +43,9 @@ struct PlannerPass {
         if let leader = input.leaders[partition]?.node { sending[leader, default: 0] += change }
     }
 
-    /// Whether the limits allow this move to begin. A change without a joint membership copies nothing, so the limits
-    /// don't apply to it.
+    /// Whether the move to `next` may begin: the concurrency limits allow it, the new members have enough disk space,
+    /// and the partition has an intact replica. A change without a joint membership copies nothing, and is always
+    /// allowed.
     private func isWithinLimits(_ partition: Int, for next: Membership) -> Bool {
         guard next.isJoint else { return true }
         // Without an intact replica the move could not finish, and would make the remaining keys unavailable.
@@ -96,7 +98,8 @@ struct PlannerPass {
         let rebuild = rebuild(of: partition)
         if !input.isHalted, let next = rebuild.keepingIntactReplica() {
             if isSafe(next, for: partition) { return take(partition, next, .evict) }
-            // The intact replica shares a zone with its replacement, so the eviction has to start from the old set.
+            // Zone isolation forbids keeping the intact replica, because its replacement is in the same zone. Revert
+            // the move, so that the corrupt replica can be evicted from the previous member set.
             if !isolation.allows(next.members, after: membership), let back = membership.moving(to: previous),
                 !back.isJoint, hasQuorum(back)
             {
@@ -126,17 +129,17 @@ struct PlannerPass {
     }
 
     /// Whether the move must wait for a new member that is up and still receiving data. The move could finish with a
-    /// quorum that excludes this member. However, a leaving member is useful until its replacement is complete, and the
-    /// copying should count towards the limits. The move does not wait for a member that has no disk space left, or
-    /// whose heartbeats do not reach the controller.
+    /// quorum that excludes this member, but it waits for two reasons: a leaving member is useful until its replacement
+    /// is complete, and the copying should count towards the concurrency limits. The move does not wait for a member
+    /// that has no disk space left, or whose heartbeats do not reach the controller.
     private func isStillCopying(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
         membership.newcomers.contains {
             condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
         }
     }
 
-    /// Replaces the failed new members of a move. It prefers previous members that are up, because they need not copy
-    /// anything.
+    /// Replaces the failed new members of a move. Previous members that are up are preferred as replacements, because
+    /// they need not copy anything.
     private mutating func retarget(_ partition: Int, previous: [NodeID]) {
         let membership = partitions[partition]
         let lost = membership.members.filter(isLost)
@@ -224,10 +227,10 @@ struct PlannerPass {
         return waiting
     }
 
-    /// Rebalances only while the cluster is stable: all nodes are up, and every partition has a leader in its newest
-    /// membership.
-    /// - Returns: how many partitions must wait. It is 0 if the cluster is not stable, and `nil` if the limit of moves
-    ///   is reached, so that the balance was not examined.
+    /// Starts rebalancing moves, but only while the cluster is stable: all nodes are up, and every partition has a
+    /// leader in its newest membership.
+    /// - Returns: how many partitions must wait, which is 0 if the cluster is not stable. Returns `nil` if the maximum
+    ///   number of moves is already in progress, so that the balance was not examined.
     mutating func rebalance() -> Int? {
         guard inFlight < limit else { return nil }
         guard steps.isEmpty, input.yielding.isEmpty, partitions.allSatisfy({ $0.everyone.allSatisfy { isLive($0) } }),
@@ -235,7 +238,7 @@ struct PlannerPass {
         else { return 0 }
         var nodes = placementNodes(settledOnly: true)
         let sets = partitions.map(\.members)
-        // A node that is about to become settled would change the target assignment, so rebalancing waits for it.
+        // Wait for any node that has only just come up, because it will soon change the target assignment.
         guard input.nodes.allSatisfy({ $0.isSettled || !$0.condition.isLive }),
             sets.allSatisfy({ set in set.allSatisfy { !draining.contains($0) } }), !isFirstMap(sets, nodes)
         else { return 0 }
@@ -262,11 +265,12 @@ struct PlannerPass {
         return waiting
     }
 
-    /// Whether `sets` is the initial assignment. The first map is not rebalanced, although its counts may differ by
-    /// more than one if the number of partitions is not a multiple of the number of nodes.
+    /// Whether `sets` is the initial assignment of a new cluster. That assignment is not rebalanced, although the
+    /// nodes' replica counts may differ by more than one if the number of partitions is not a multiple of the number of
+    /// nodes.
     private func isFirstMap(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
         let taking = nodes.filter(\.accepts)
-        // A first map with zones or weights is balanced already, and is expensive to recompute.
+        // An initial assignment with zones or weights is already balanced, and is expensive to recompute.
         guard Roster(taking).isUniform else { return false }
         return sets == Assignment.initial(nodes: taking, partitions: sets.count, replicas: input.policy.replicas)
     }

@@ -1,10 +1,10 @@
 public import KVProtocols
 
-/// Plans how a cluster continues from the state that its nodes report (rule 11 of docs/maintainers/protocol.md). Pure
-/// and deterministic.
+/// Plans a disaster recovery: computes the memberships with which a cluster continues, from the state that its nodes
+/// report (rule 11 of docs/maintainers/protocol.md). The plan depends only on the initializer's arguments.
 ///
-/// Each partition gets a move in which all previous members must respond. The newest version of each key wins, even if
-/// only one replica has it.
+/// Each partition gets a move (a joint membership) in which all previous members must respond. The newest version of
+/// each key wins, even if only one replica has it.
 public struct RecoveryPlan: Hashable, Sendable {
     /// A node that has reported its state.
     public struct Witness: Hashable, Sendable {
@@ -12,7 +12,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         /// Whether the node's data directory was restored from an older copy.
         public var isRestored: Bool
         public var holdings: Holdings
-        /// Whether the node knows that an earlier recovery has dropped it.
+        /// Whether the node knows that an earlier recovery has dropped it from the cluster.
         package var isLeftBehind = false
 
         public init(node: PlacementNode, isRestored: Bool, holdings: Holdings) {
@@ -26,15 +26,15 @@ public struct RecoveryPlan: Hashable, Sendable {
     private static let maximumNodes = 32
 
     public private(set) var partitions: [Membership] = []
-    /// The partitions whose newest writes may be missing, because a write quorum of their replicas is not intact.
+    /// The partitions whose newest writes may be missing, because some write quorum has no intact replica.
     public private(set) var incomplete: [Int] = []
     /// The partitions in `incomplete` that have no complete replica, not even an old one. Any of their keys may be
     /// missing.
     package private(set) var lost: [Int] = []
     /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
     package private(set) var withoutQuorum: [Int] = []
-    /// The nodes that the recovery drops from the partitions in `incomplete` and `withoutQuorum`. If one of these nodes
-    /// were still serving, two member sets would serve concurrently.
+    /// The nodes that the recovery drops from the partitions in `incomplete` and `withoutQuorum`. These nodes must not
+    /// be running: otherwise the old and the new member set could serve concurrently.
     public private(set) var absent: [NodeID] = []
 
     /// - Parameters:
@@ -57,11 +57,13 @@ public struct RecoveryPlan: Hashable, Sendable {
             bases.map { $0.first?.members ?? [] }, nodes: witnesses.map(\.node), replicas: newest.policy.replicas)
         let restored: Set<NodeID> = Set(witnesses.filter(\.isRestored).map(\.node.id))
         let health: ClusterHealth = Self.health(of: witnesses, policy: newest.unsizedPolicy)
-        // The cluster that dropped a node may since have written to any partition.
+        // If an earlier recovery dropped one of these nodes, the recovered cluster may since have written to any
+        // partition.
         let isSuperseded: Bool = witnesses.contains(where: \.isLeftBehind)
         var absent: Set<NodeID> = []
         for (index, base) in bases.enumerated() {
-            // A quarantined replica does not vote, so it can neither vouch for the data nor be required to respond.
+            // A quarantined replica does not vote, so it is not evidence that the data exists, and is not required to
+            // respond.
             let sound: [NodeID] = witnesses.map(\.node.id).filter { health.isIntact($0, in: index) }
             let quorum = base.first?.quorum ?? newest.unsizedPolicy.quorum
             let survivors: ClusterHealth.Survivors? =
@@ -73,7 +75,8 @@ public struct RecoveryPlan: Hashable, Sendable {
             }
             if survivors == .complete {
                 withoutQuorum.append(index)
-                // The machine from which a restored directory was copied may still be running, too.
+                // Also list the restored nodes, because the machine from which a restored directory was copied may
+                // still be running.
                 absent.formUnion(base.flatMap(\.everyone).filter { !responded.contains($0) || restored.contains($0) })
                 partitions.append(
                     Self.membershipWithoutQuorum(
@@ -119,7 +122,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         let own: [Membership] = held.hasRecords || base.isEmpty ? [held.membership] : base + [held.membership]
         return own.allSatisfy { membership in
             guard let previous = membership.previous else { return held.hasRecords || membership.contains(node) }
-            // The previous members of a recovery include those that start empty.
+            // A recovery also lists nodes that start empty as previous members, so being listed is not sufficient.
             return previous.contains(node) && membership.joinEpoch(of: node) != membership.epoch
                 && (held.hasRecords || membership.previousQuorum != .recovery)
         }
@@ -158,7 +161,7 @@ public struct RecoveryPlan: Hashable, Sendable {
 
     /// The membership for a partition whose intact replicas have all acknowledged writes, but no quorum. The intact
     /// replicas supply all data, and the other replicas start empty. All old members that responded are still listed as
-    /// previous members, so that they have left the old membership before the new membership commits a write.
+    /// previous members, which ensures that they leave the old membership before the new membership commits a write.
     private static func membershipWithoutQuorum(
         _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], responded: Set<NodeID>
     ) -> Membership {

@@ -1,5 +1,5 @@
 /// Distinguishes partitions that have lost a complete replica from those whose replicas differ for a moment, as after
-/// every election, or during a planned move. Pure: the time is an input.
+/// every election, or during a planned move. This type reads no clock: the time is an input.
 package struct ReplicaGaps: Sendable {
     package enum State: Hashable, Sendable {
         case complete
@@ -13,7 +13,8 @@ package struct ReplicaGaps: Sendable {
         var lagsSince: Int?
     }
 
-    /// How long replicas may differ outside a move, in milliseconds.
+    /// How long replicas may differ while no move is in progress, in milliseconds. After that, the partition is
+    /// incomplete.
     private let toleranceMilliseconds: Int
     private var gaps: [Gap] = []
 
@@ -33,8 +34,8 @@ package struct ReplicaGaps: Sendable {
         }
     }
 
-    /// The state of a partition's replicas. A partition stays incomplete until its replicas are in sync again, so the
-    /// moves of a rebuild do not count as planned.
+    /// Returns the state of a partition's replicas. An incomplete partition stays incomplete until its replicas are in
+    /// sync again, so the moves that rebuild a replica are not mistaken for planned moves.
     package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
         if partition.lacksReplica { return .incomplete }
         if partition.isInSync == true { return .complete }

@@ -1,8 +1,8 @@
 public import KVProtocols
 
 /// Computes the memberships that rebuild a quarantined replica (rule 15 of docs/maintainers/protocol.md): the replica
-/// leaves its partition and joins again. Both steps are ordinary moves, so the replica is wiped only after the other
-/// members are proven to hold every committed write.
+/// is evicted from its partition and joins again. Both steps are ordinary moves (joint memberships), so the replica is
+/// wiped only after the other members are proven to hold every committed write.
 public struct ReplicaRebuild: Sendable {
     private let membership: Membership
     /// The nodes whose replica is quarantined.
@@ -25,7 +25,8 @@ public struct ReplicaRebuild: Sendable {
         return membership.moving(to: membership.members.filter { $0 != node })
     }
 
-    /// Redirects a move that would drop an intact replica and keep a corrupt replica; `nil` for any other move.
+    /// If the move in progress would drop an intact replica and keep a corrupt one, returns a membership that drops the
+    /// corrupt replica instead. Returns `nil` for any other move.
     public func keepingIntactReplica() -> Membership? {
         guard let node = membership.members.first(where: corrupt.contains),
             let kept = leaving.first(where: intact.contains)
@@ -33,8 +34,9 @@ public struct ReplicaRebuild: Sendable {
         return membership.moving(to: membership.members.filter { $0 != node } + [kept])
     }
 
-    /// Whether a synced move may drop its corrupt replicas. A leader reports itself as lagging while it is quarantined
-    /// or has not finished its own integrity check.
+    /// Whether a move whose leader has synced may finish. A move that drops a corrupt replica, or shrinks the member
+    /// set, must wait while the leader reports itself as lagging. The leader does so while it is quarantined or has not
+    /// finished its own integrity check.
     public func mayFinish(under leader: MovePlanner.Leader) -> Bool {
         guard membership.isShrinking || leaving.contains(where: corrupt.contains), let node = leader.node else {
             return true
@@ -42,8 +44,8 @@ public struct ReplicaRebuild: Sendable {
         return !leader.lagging.contains(node)
     }
 
-    /// The membership that follows a synced move. An evicted node joins again in the same step, so that no write is
-    /// ever acknowledged by the smaller set alone.
+    /// Returns the membership that follows once the leader has synced and the move finishes. An evicted node joins
+    /// again in the same step, so that no write is ever acknowledged by the smaller member set alone.
     public func finishing(replicas: Int, mayRejoin: (NodeID) -> Bool) -> Membership {
         let final = membership.finishingMove()
         // A restarted controller may not know of the quarantine yet, so an eviction is recognized by the number of

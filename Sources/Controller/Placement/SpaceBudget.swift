@@ -1,7 +1,7 @@
 package import KVProtocols
 
-/// Determines whether a node has space for another replica. It is the only implementation of this rule: moves and their
-/// forecasts all use it.
+/// Determines whether a node has disk space for another replica. This is the only implementation of that rule: moves
+/// and their forecasts all use it.
 package struct SpaceBudget: Hashable, Sendable {
     package static let unlimited = SpaceBudget(available: [:], sizes: [])
 
@@ -20,7 +20,7 @@ package struct SpaceBudget: Hashable, Sendable {
         available[node].map { sizes[partition] < $0 } ?? true
     }
 
-    /// The nodes that lack space for some partition.
+    /// The nodes that lack the space for a replica of the largest partition.
     var nodesLowOnSpace: Set<NodeID> {
         let largest: UInt64 = sizes.max() ?? 0
         return Set(available.filter { $0.value <= largest }.keys)
@@ -47,8 +47,9 @@ package struct SpaceShortage: Hashable, Sendable {
 
     package init() {}
 
-    /// Whether the partition keeps its quorum sizes, because it cannot grow to a new policy's size. With larger quorums
-    /// but no further replicas, it would survive fewer failures.
+    /// Whether the partition must keep its current quorum sizes, because there is no space for the additional replicas
+    /// that a new policy requires. With larger quorums but no additional replicas, the partition would survive fewer
+    /// failures.
     package func keepsQuorum(of partition: Int, _ membership: Membership, policy: ReplicationPolicy) -> Bool {
         partitions.contains(partition) && membership.members.count < policy.replicas
     }

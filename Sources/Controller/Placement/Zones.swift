@@ -1,9 +1,11 @@
-/// The nested zones of a list of nodes, which are identified by position. `rack2/m7` is the zone `m7` within `rack2`.
+/// The nested zones of a list of nodes, which are identified by their index in that list. `rack2/m7` is the zone `m7`
+/// within `rack2`, and so has two levels.
 struct Zones {
     /// The maximum number of zone levels. Any further slashes are part of the innermost name.
     private static let maximumDepth = 4
 
-    /// For each level, outermost first, the number of each node's zone.
+    /// For each level, outermost first, a numeric ID for each node's zone. The ID is the index of the first node in
+    /// that zone.
     private let levels: [[Int]]
 
     /// - Parameter names: an empty name gives the node a zone of its own.
@@ -48,7 +50,8 @@ struct Zones {
     /// The number of zones that the nodes occupy at each level.
     func counts(_ nodes: [Int]) -> [Int] { levels.map { zone in Set(nodes.map { zone[$0] }).count } }
 
-    /// The `candidates` that overlap most with the other `members`, and that overlap.
+    /// Returns those of `candidates` that have the highest zone overlap with the other `members`, and the value of that
+    /// overlap.
     func mostCrowded(_ candidates: [Int], among members: [Int]) -> (nodes: [Int], overlap: Int) {
         let highest = candidates.map { overlap(of: $0, with: members, without: $0) }.max() ?? 0
         return (candidates.filter { overlap(of: $0, with: members, without: $0) == highest }, highest)

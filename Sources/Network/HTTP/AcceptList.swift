@@ -1,4 +1,5 @@
-/// The weighted list in an `Accept` or `Accept-Encoding` header (RFC 9110, 12.4.2). The header limits bound its length.
+/// The weighted list in an `Accept` or `Accept-Encoding` header (RFC 9110, 12.4.2). Its length is bounded by the
+/// server's limit on header size.
 package struct AcceptList {
     private typealias Bytes = Substring.UTF8View
 

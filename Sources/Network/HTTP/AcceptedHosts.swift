@@ -10,7 +10,7 @@ public struct AcceptedHosts: Hashable, Sendable {
     }
 
     /// Whether to serve a request with this `Host` field. Accepts IP addresses, `localhost` and its subdomains, the
-    /// given names, and names without a dot, which no site on the internet has.
+    /// names passed to the initializer, and names without a dot, which no site on the internet has.
     func accepts(_ field: String) -> Bool {
         if field.utf8.first == UInt8(ascii: "[") { return AcceptedHosts.isBracketed(field) }
         let host = AcceptedHosts.name(field.prefix { $0 != ":" })

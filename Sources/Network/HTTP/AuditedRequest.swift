@@ -8,11 +8,12 @@ internal import NIOCore
 
 /// A request that belongs in the audit trail. Confined to the request's task.
 ///
-/// The server audits every method other than GET and HEAD, except on the paths listed here. A new route is therefore
-/// audited automatically, under its method and path until it gets an action name. The only audited read is the export
-/// of tokens.
+/// The server audits every method other than GET and HEAD, except on `exemptPrefixes` and `exemptPaths`. A new route is
+/// therefore audited automatically, under its method and path until it gets a name in `actions`. The only audited read
+/// is the export of tokens.
 package final class AuditedRequest {
-    /// Carries the client's address in a forwarded request. Older servers reject unknown headers that begin with `kv-`.
+    /// The header that carries the client's address in a forwarded request. Its name begins with `x-` because older
+    /// servers reject unknown headers that begin with `kv-`.
     package static let clientHeader = "x-kv-client"
 
     /// The paths that are not audited: single-key writes, reads that use POST, and traffic between the cluster's
@@ -28,8 +29,8 @@ package final class AuditedRequest {
         "POST /backup/report": "snapshot.report", "GET /tokens/backup": "token.export",
     ]
     private static let reports = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
-    /// The query parameters to record. Any other could hold a value or a secret. `prefix` is last because it is free
-    /// text.
+    /// The query parameters to record. Other parameters are omitted because they could hold a value or a secret.
+    /// `prefix` is last because it is free text.
     private static let recordedParameters = [
         "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
         "stopped", "replace", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all",
@@ -39,19 +40,21 @@ package final class AuditedRequest {
     package let action: String
     /// The object of the action, as `name=value` pairs. An endpoint can add details that it has parsed from the body.
     package var target: String
-    /// Set when another process has responded, and has therefore recorded the action.
+    /// Whether the request was forwarded to another process, which has responded and has therefore recorded the action.
     package var isForwarded = false
-    /// Set if the request is a repeated poll that changed nothing.
+    /// Whether the request repeats an earlier one, as a polling client does, and changed nothing. It is then not
+    /// recorded.
     package var isRepetition: Bool = false
     package private(set) var client = ""
     private var via: String?
     /// The outcome to record if the request succeeds.
     private var successOutcome: AuditRecord.Outcome = .ok
     private var prefix: String?
-    /// Whether a prefix delete has a cursor, and so may continue an earlier request. Any client can forge a cursor.
+    /// Whether the request is a prefix delete with a cursor, and so may continue an earlier request. This is not proof,
+    /// because any client can forge a cursor.
     private var hasCursor: Bool = false
 
-    /// `nil` for a request that is not audited.
+    /// Returns `nil` for a request that is not audited.
     package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {
         guard method != .get || path == "/tokens/backup", method != .head,
             !Self.exemptPrefixes.contains(where: { path.utf8.starts(with: $0.utf8) }),
@@ -68,8 +71,8 @@ package final class AuditedRequest {
         } else {
             if path == "/keys", isSet("dry_run") { return nil }
             hasCursor = path == "/keys" && parameters["cursor", default: ""] != ""
-            // A restore raises the version floor of every partition, starting with partition 0. Audit only that first
-            // request.
+            // A snapshot restore sends one such request for each partition, starting with partition 0, to raise the
+            // lower bound for new versions (the version floor). Audit only the first request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
             let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
@@ -85,8 +88,8 @@ package final class AuditedRequest {
         prefix = parameters["prefix"]
     }
 
-    /// Determines the client's address. With security enabled, only a cluster member may name a client other than
-    /// itself.
+    /// Determines the client's address. With security enabled, `clientHeader` is trusted only if a cluster member sent
+    /// it.
     func identify(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState) async throws {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
@@ -108,7 +111,8 @@ package final class AuditedRequest {
         func record(_ outcome: AuditRecord.Outcome) async {
             let token = serverState.security.access == nil ? nil : request.grant.name
             if action == "keys.delete_prefix" {
-                // Omit the port, which changes with each connection.
+                // Record a prefix delete only once, not for each of its pages. The sender's port is omitted, because it
+                // changes with each connection.
                 let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
                 let isKnown = serverState.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
                 if isKnown, hasCursor { return }
@@ -141,7 +145,8 @@ package final class AuditedRequest {
     /// The outcome to record after `error`; `nil` if the request had no effect.
     private func outcome(after error: any Error) -> AuditRecord.Outcome? {
         guard let problem = error as? Problem, problem.outcome != .unknown else { return .unknown }
-        // A token with a prefix may not raise the version floor, but its restore continues anyway.
+        // A token that is limited to a prefix may not raise the version floor, but the client continues its restore
+        // after that rejection.
         return action == "snapshot.restore" && problem.status == .forbidden ? .started : nil
     }
 

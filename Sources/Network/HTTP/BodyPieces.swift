@@ -1,10 +1,10 @@
 package import HummingbirdCore
 package import NIOCore
 
-/// Splits a large response body. Copying or encrypting it in one step would stall the event loop, so each piece is
-/// written only after the socket has accepted the previous one.
+/// Splits a large response body into pieces. Copying or encrypting the body in one step would stall the event loop, so
+/// each piece is written only after the socket has accepted the previous piece.
 enum BodyPieces {
-    /// A value of the default maximum size fits into one piece.
+    /// The maximum size of a piece, in bytes. A value of the default maximum size fits into one piece.
     static let length: Int = 2 << 20
 
     static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + length, count) }

@@ -5,10 +5,11 @@ package import NIOCore
 
 /// Reads the body of one request, subject to size and time limits. Confined to the task that serves the request.
 package final class BodyReader {
-    /// The memory cost of one body byte: it is held as received, as a JSON string and as a decoded value.
+    /// The bytes of memory that are reserved for each byte of the body, which is held three times: as received, as a
+    /// JSON string and as a decoded value.
     static let costPerByte = 3
 
-    /// The request's memory reservation. Set once the sender is known, before anything is read.
+    /// The request's memory reservation. The server sets it once the sender is known, before any of the body is read.
     var lease: MemoryLease?
     private let request: Request
     private let limits: HTTPServerLimits
@@ -32,9 +33,11 @@ package final class BodyReader {
     /// Whether the request has a body that was not read to its end.
     package var hasMore: Bool { !isAtEnd }
 
-    /// Reads the whole body. Later calls return it again, so that a request can be retried at another controller.
-    /// - Throws: 413 as soon as the body or its declared length exceeds `limit` bytes; 408 if it arrives too slowly;
-    ///   400 if the connection closes before the body is complete; 503 if the server has no memory for it.
+    /// Reads the entire body. Later calls return the same body again, so that a request can be retried at another
+    /// controller.
+    /// - Throws: 413 as soon as the body or its declared length exceeds `limit` bytes; 408 if the body arrives too
+    ///   slowly; 400 if the connection closes before the body is complete; 503 if the server has no memory for the
+    ///   body.
     package func collect(upTo limit: Int) async throws -> ByteBuffer {
         if let declaredLength, declaredLength > limit {
             // Some clients read the response only after they have sent the whole body, so a moderately long body is
@@ -84,8 +87,9 @@ package final class BodyReader {
         return true
     }
 
-    /// The next part of the body. Hummingbird reports a prematurely closed connection like a complete body, so the
-    /// declared length is checked here. For a chunked body, `ConnectionGuard` reports an error.
+    /// Returns the next part of the body, or `nil` at its end. Hummingbird treats a prematurely closed connection as
+    /// the end of a complete body, so the declared length is checked here. For a truncated chunked body,
+    /// `ConnectionGuard` reports an error.
     private func next() async throws -> ByteBuffer? {
         guard !isAtEnd else { return nil }
         var current = iterator ?? request.body.makeAsyncIterator()

@@ -5,9 +5,11 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Enforces the `Standing` of a request's certificate before its route runs, and while its connection stays open.
+/// Checks that a request's client certificate belongs to a current cluster member (its `Standing`). The check runs
+/// before the request's route, and is repeated while the connection stays open.
 package final class CertificateGate: Sendable {
-    /// The access that a server grants to a certificate that does not belong to a cluster member.
+    /// An exemption that a server grants to a request whose certificate does not belong to a cluster member: the
+    /// request is allowed, or gets a fixed response.
     package enum Exception {
         case allowed
         case response(Response)
@@ -19,7 +21,7 @@ package final class CertificateGate: Sendable {
     private let exception: @Sendable (RequestContext) throws -> Exception?
     private let watched = Mutex<Set<ObjectIdentifier>>([])
 
-    /// - Parameter members: looks up the nodes in the map.
+    /// - Parameter members: returns the nodes in the cluster map.
     package init(
         members: @escaping @Sendable () async -> [NodeInfo] = { [] },
         exception: @escaping @Sendable (RequestContext) throws -> Exception? = { _ in nil }
@@ -29,7 +31,7 @@ package final class CertificateGate: Sendable {
     }
 
     /// Checks a request that has a certificate and no token.
-    /// - Returns: a response that replaces the route's.
+    /// - Returns: a response to send instead of running the route; `nil` to run the route.
     /// - Throws: 403, after which the connection closes.
     func check(
         _ request: inout RequestContext, _ access: RequiredAccess, over channel: any Channel,
@@ -47,7 +49,8 @@ package final class CertificateGate: Sendable {
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
         request.certificateStart = presented.start
-        // The controller has newer information than this server's map, and applies the same rule to the message.
+        // Skip the membership check for requests between the cluster's processes, such as heartbeats. The controller
+        // applies the same rule to them, and has newer information than this server's map.
         if access == .process { return nil }
         if standing.permits(.participate) {
             closeOnRemoval(channel, presented, certificates)
@@ -70,8 +73,9 @@ package final class CertificateGate: Sendable {
         return await standing(of: presented, certificates).permits(.participate)
     }
 
-    /// Returns the standing of the presented certificate. Two certificates count as members without being in the map: a
-    /// separate controller's, which no map lists, and this process's own, which `kv up` uses before there is a map.
+    /// Returns the standing of the presented certificate. Two certificates count as members without being in the map.
+    /// One is the certificate of a controller that runs as a separate process, which no map lists. The other is this
+    /// process's own certificate, which `kv up` uses before there is a map.
     private func standing(of presented: Credential, _ own: ClusterCertificates) async -> Standing {
         presented.standing(among: await members()) { $0 == "controller" || $0 == own.name ? .member : .unknown }
     }
@@ -83,8 +87,8 @@ package final class CertificateGate: Sendable {
         return try await channel.eventLoop.submit { channel.credential() }.get()
     }
 
-    /// Closes the connection when the certificate's holder is no longer a member. That also ends streams and long
-    /// responses that were admitted earlier.
+    /// Starts a task that closes the connection once the certificate's holder is no longer a member. Closing also ends
+    /// streams and long responses that were admitted earlier.
     private func closeOnRemoval(_ channel: any Channel, _ presented: Credential, _ own: ClusterCertificates) {
         let key = ObjectIdentifier(channel)
         guard watched.locked({ $0.insert(key).inserted }) else { return }
@@ -92,7 +96,7 @@ package final class CertificateGate: Sendable {
             repeat {
                 try await Task.sleep(for: Self.interval)
             } while await standing(of: presented, own).permits(.participate)
-            // The event loop of a closed channel may have been shut down.
+            // A cancellation means that the channel is already closed, and its event loop may have been shut down.
             if !Task.isCancelled { channel.close(promise: nil) }
         }
         channel.closeFuture.whenComplete { [self] _ in

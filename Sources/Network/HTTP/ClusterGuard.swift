@@ -5,10 +5,10 @@ internal import Synchronization
 /// map can lead to a different cluster.
 final class ClusterGuard: Sendable {
     private let lookUp: @Sendable () async -> String?
-    /// This server's cluster ID from the last lookup, or 0.
+    /// This server's cluster ID from the last lookup, or 0 before the first successful lookup.
     private let cached = Atomic<UInt64>(0)
 
-    /// - Parameter lookUp: returns the ID in decimal, or `nil` while the server has no cluster map.
+    /// - Parameter lookUp: returns this server's cluster ID in decimal, or `nil` while the server has no cluster map.
     init(_ lookUp: @escaping @Sendable () async -> String? = { nil }) { self.lookUp = lookUp }
 
     /// Whether `id` is the cached cluster ID. Costs one atomic load. If this returns `false`, call `check`.

@@ -5,8 +5,8 @@ internal import KVSecurity
 internal import Logging
 internal import NIOCore
 
-/// Extends Hummingbird's HTTP/1 connection: adds the fast path before the parser and a `ConnectionGuard` after it, and
-/// runs requests on the connection's own event loop.
+/// Extends Hummingbird's HTTP/1 connection: adds a `FastPathHandler` before the parser and a `ConnectionGuard` after
+/// the parser, and runs requests on the connection's own event loop.
 struct ConnectionChannel: ServerChildChannel {
     /// A connection whose serving task has already started.
     struct Value: ServerChildChannelValue {
@@ -18,12 +18,13 @@ struct ConnectionChannel: ServerChildChannel {
     let serverState: SharedServerState
     let fast: [FastRoute]
 
-    /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. It is low enough
-    /// to distinguish a slow client, which is still reading its response, from a dead one.
+    /// The maximum number of bytes that the OS buffers in addition to those in flight to the client. The value is low
+    /// enough that the server can see a slow client's progress, and so distinguish that client from a dead one.
     private static let unsentLowWatermark = 128 << 10
 
-    /// Sets up the pipeline and starts serving. Serving cannot wait for `handle`: a stopping server drops connections
-    /// that it has accepted but not yet handled, and dropping a connection that no task serves would crash the process.
+    /// Sets up the pipeline and starts the task that serves the connection. The task must start here, not in `handle`:
+    /// a stopping server drops connections that it has accepted but not yet handled, and dropping a connection that no
+    /// task serves would crash the process.
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<Value> {
         channel.closeOnExec()
         serverState.shutdownState.socketOpened()

@@ -18,11 +18,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// The largest `Content-Length` that gets a `100 Continue`. A longer body is rejected before the client sends it.
     private static let maximumContinueLength = 256 << 20
-    /// How long a closing connection waits for a client that reads nothing. Process shutdown waits for this.
+    /// How long a closing connection waits for a client that reads nothing. Such a connection delays process shutdown.
     private static let closingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let shutdownGracePeriod = Duration.milliseconds(300)
-    /// How long `dismiss` keeps discarding input, unless the client closes the connection first.
+    /// How long `dismiss` keeps discarding input before it closes the connection, unless the client closes it first.
     private static let linger = TimeAmount.milliseconds(500)
     /// How long a connection may stay unauthenticated when the server is near its connection limit.
     private static let tokenTimeout = TimeAmount.seconds(1)
@@ -30,7 +30,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private let serverState: SharedServerState
     private var documentEncoder: DocumentEncoder
     private var context: ChannelHandlerContext?
-    /// The encoder's context. Complete responses are written as bytes and bypass the encoder.
+    /// The pipeline context of the HTTP response encoder. Responses that are already encoded are written through this
+    /// context, which bypasses the encoder.
     private var encoder: ChannelHandlerContext?
     /// The number of requests that have begun to arrive and whose responses are not completely written.
     private var pendingResponses = 0
@@ -44,8 +45,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var hasRequestBegun = true
     /// Whether the client uses HTTP/1.0, which has no chunked encoding, so closing the connection ends the body.
     private var isHTTP10Client = false
-    /// Whether the connection closes after its next response, or soon if no request follows. Server shutdown sets this,
-    /// for example.
+    /// Whether the connection closes after its next response, or soon if no request follows. This is set during server
+    /// shutdown, and for clients that do not use keep-alive.
     private var closesAfterNextResponse = false
     /// Whether the head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
@@ -57,8 +58,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The timer for `tokenTimeout`. If the server requires tokens, it runs until the connection has authenticated a
     /// request.
     private var tokenCheck: Scheduled<Void>?
-    /// This connection's entry in the connection limit of read-only tokens. Set while the latest request came from such
-    /// a token.
+    /// This connection's permit from the connection limit for read-only tokens; `nil` unless the latest request used
+    /// such a token.
     private var readerPermit: ConnectionLimit.Permit?
 
     init(_ serverState: SharedServerState, encoder: ChannelHandlerContext) {
@@ -81,8 +82,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         readerPermit = nil
     }
 
-    /// Counts the connection and its unread output against the sender's shares. Returns `false` if the sender has too
-    /// many connections.
+    /// Records that a request has authenticated with `grant`. If that is a read-only token, the connection and its
+    /// unread output count against the token's share of the server's limits.
+    /// - Returns: `false` if the token has too many connections.
     func assign(to grant: Grant) -> Bool {
         tokenCheck.take()?.cancel()
         let reader = grant.reader
@@ -96,7 +98,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Timeouts
 
     /// The time after which an inactive connection is closed. Proxies and clients keep a connection open for their next
-    /// request, which fails if the server closes the connection at that moment. The limit is therefore longer between
+    /// request, which fails if the server closes the connection at that moment. The timeout is therefore longer between
     /// requests, so that the client usually closes first.
     private var idleLimit: TimeAmount {
         let limit = serverState.limits.idleTimeout
@@ -128,7 +130,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             reportTruncatedBody(context)
             context.close(promise: nil)
         } else {
-            // A request that begins during the wait has the shorter limit.
+            // Check again within `idleTimeout`, because a request may begin during the wait, and that shorter timeout
+            // then applies.
             checkIdle(after: min(limit - idle, TimeAmount(serverState.limits.idleTimeout)))
         }
     }
@@ -191,7 +194,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if closesAfterNextResponse, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
-    /// Waits briefly for one more request from a recently active client, and dismisses the connection if none arrives.
+    /// Waits briefly for one more request from a recently active client, and calls `dismiss` if none arrives.
     private func awaitFinalRequest(_ context: ChannelHandlerContext) {
         let wait = TimeAmount(ConnectionGuard.shutdownGracePeriod) - (NIODeadline.now() - lastActivity)
         guard wait > .zero else { return dismiss(.shuttingDown, context) }
@@ -202,9 +205,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Closes a connection that has no outstanding response. A request may be in flight, so a `not_applied` response is
-    /// sent in advance and further input is discarded. The output is closed before the input, because a TCP reset could
-    /// discard that response (RFC 9112, 9.6).
+    /// Closes a connection that has no outstanding response. The client may be sending a request at this moment, so
+    /// `problem` is sent in advance as a `not_applied` response, and further input is discarded. The output is closed
+    /// before the input, because a TCP reset could discard that response (RFC 9112, 9.6).
     private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
         guard !isClosing, let encoder else { return }
         isClosing = true
@@ -222,13 +225,14 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether every request has had its response, and none was rejected.
     var hasNoPendingResponses: Bool { pendingResponses == 0 && pendingRejection == nil }
 
-    /// Records a complete request that bypasses the parser. Its response goes through `send`.
+    /// Records a complete request that `FastPathHandler` has received, and that bypasses the parser. Its response must
+    /// be written with `send`.
     func noteRequestArrived(at time: NIODeadline) {
         pendingResponses += 1
         lastActivity = time
     }
 
-    /// Records that bytes of a request arrived, on either path.
+    /// Records that bytes of a request arrived, whether for the fast path or for the parser.
     func noteBytesArrived() { hasRequestBegun = true }
 
     /// Records that part of a fast-path request arrived.
@@ -326,10 +330,10 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     var canWriteChunk: Bool { !isHTTP10Client && !isClosing && context?.channel.isWritable == true }
 
-    /// Continues a chunked body whose head has been written.
+    /// Writes the next chunk of a chunked response whose head has already been written.
     func send(chunk: ByteBuffer) { encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(chunk)), promise: nil) }
 
-    /// Like `send`, but writes the body in `BodyPieces`. The document's lease accounts for the body's memory.
+    /// Like `send`, but splits the body with `BodyPieces`. The response's `lease` accounts for the body's memory.
     /// - Parameter completion: called after the last piece, unless the connection closes first.
     func sendInPieces(_ document: Document, requestID: String, shouldClose: Bool, completion: @escaping () -> Void) {
         let head = serverState.bytes(of: document, requestID: requestID, isHead: true, shouldClose: shouldClose)
@@ -361,8 +365,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// Charges a large write to the response budget until the socket has accepted the bytes or the connection has
-    /// closed.
+    /// Returns the promise to use for a write of `bytes` bytes. A large write is charged to the memory budget for
+    /// responses until the socket has accepted the bytes or the connection has closed.
     private func charging(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {

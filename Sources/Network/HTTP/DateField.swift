@@ -3,7 +3,7 @@ internal import HTTPTypes
 internal import KVSystem
 internal import Synchronization
 
-/// The `Date` field, formatted once a second.
+/// Caches the `Date` header, which is formatted at most once a second.
 final class DateField: Sendable {
     private struct Cached {
         var second: time_t = 0
@@ -15,7 +15,7 @@ final class DateField: Sendable {
 
     var value: String { current { $0.text } }
 
-    /// The header lines that all responses within a second share: the date and the security fields.
+    /// The encoded header lines that all responses within a second share: the security headers and `Date`.
     var lines: [UInt8] { current { $0.lines } }
 
     private func current<Part: Sendable>(_ part: (borrowing Cached) -> Part) -> Part {

@@ -4,8 +4,9 @@ package import KVLimits
 package import KVProtocols
 internal import NIOCore
 
-/// A response and its body. The header fields that most `/kv` responses have are separate properties, so that creating
-/// a response allocates no field list.
+/// An HTTP response that is ready to be sent, either directly as bytes by the fast path, or through Hummingbird. The
+/// header fields that most `/kv` responses have are separate properties, so that creating a response allocates no field
+/// list.
 package struct Document: Sendable {
     package enum ContentType: String, Sendable {
         case json = "application/json"
@@ -15,23 +16,25 @@ package struct Document: Sendable {
     }
 
     package var status: HTTPResponse.Status
-    /// The version of the response's record, sent as its `ETag`.
+    /// The version of the key that the response is about, sent as the `ETag`.
     package var version: Version?
-    /// Whether the body is the JSON form of a record that also has a raw form. Each form has its own `ETag`.
+    /// Whether the body is the JSON representation of a value that can also be requested as raw bytes. The two
+    /// representations have different ETags.
     package var isJSONForm = false
-    /// Whether to send `Vary: Accept`, so that caches know that the body's form depends on `Accept`.
+    /// Whether to send `Vary: Accept`, so that caches know that the body's representation depends on `Accept`.
     package var variesByAccept = false
-    /// The leader that executed the request.
+    /// The name of the leader that executed the request, sent as `KV-Leader`.
     package var leader: String?
-    /// The node that sends the response.
+    /// The name of the node that sends the response, sent as `KV-Served-By`.
     package var server: String?
     package var contentType: ContentType?
     /// Additional header fields.
     package var fields: [HTTPField]
     package var body: [UInt8]
-    /// Waits for the next part of a streamed body. Set if `body` is not the last part.
+    /// A function that waits for the next part of a streamed body; `nil` if `body` is the last or only part.
     package var rest: (@Sendable () async -> (part: [UInt8], isLast: Bool))?
-    /// The memory reservation for a large body, held until the connection accounts for that memory.
+    /// The memory reservation for a large body. It is held until the connection has charged that memory to the budget
+    /// itself.
     package var lease: MemoryLease?
 
     package init(
@@ -46,7 +49,7 @@ package struct Document: Sendable {
         self.body = body
     }
 
-    /// The response for the general path.
+    /// This response converted to Hummingbird's type, for requests that did not take the fast path.
     package var response: Response {
         var headers = HTTPFields()
         if let version {
@@ -61,7 +64,8 @@ package struct Document: Sendable {
         return Response(status: status, headers: headers, body: BodyPieces.body(of: self))
     }
 
-    /// The same document with the next part of its streamed body; `nil` after the last part.
+    /// Waits for the next part of a streamed body, and returns a copy of this response with that part as its `body`.
+    /// Returns `nil` after the last part.
     func next() async -> Document? {
         guard let (part, isLast) = await rest?() else { return nil }
         var next: Document = self
@@ -74,7 +78,7 @@ package struct Document: Sendable {
     /// Whether RFC 9110 forbids a body, and with it `Content-Length`.
     private var isBodiless: Bool { status == .noContent || status == .notModified }
 
-    /// Appends the whole response in its wire format, including `lines`, the header lines that every response has.
+    /// Appends the complete response in its wire format, including `lines`, the header lines that every response has.
     /// Header names and values must not contain line breaks, and this is not checked. `HTTPField`, node names and valid
     /// request IDs cannot contain any.
     func write(to bytes: inout ByteSink, lines: [UInt8], requestID: String, isHead: Bool, shouldClose: Bool) {
@@ -86,7 +90,8 @@ package struct Document: Sendable {
             bytes.append("\"\r\n")
         }
         if variesByAccept { bytes.append("Vary: Accept\r\n") }
-        // The leader's name comes from a map that arrived over the network, so it is checked.
+        // The leader's name comes from a cluster map that arrived over the network, so check that it is printable
+        // ASCII.
         if let leader, leader.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) {
             Self.write("KV-Leader: ", leader, to: &bytes)
         }

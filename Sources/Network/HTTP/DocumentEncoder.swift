@@ -3,8 +3,8 @@ internal import NIOCore
 /// Encodes the responses of one connection. A small response reuses the previous response's buffer.
 struct DocumentEncoder {
     private static let headBytes: Int = 512
-    /// The largest response, in bytes, whose buffers are kept for reuse. An idle connection keeps at most twice this
-    /// much.
+    /// The size of the largest response whose buffers are kept for reuse, in bytes. There are two buffers, so an idle
+    /// connection keeps at most twice this much.
     private static let reusedBytes: Int = 1 << 10
 
     private let dates: DateField
@@ -13,7 +13,7 @@ struct DocumentEncoder {
 
     init(dates: DateField) { self.dates = dates }
 
-    /// The complete response in its wire format, with the fields that every response has.
+    /// Returns the complete response in its wire format, including the header fields that every response has.
     mutating func encode(_ document: Document, requestID: String, isHead: Bool, shouldClose: Bool) -> ByteBuffer {
         let expected: Int = Self.headBytes + (isHead ? 0 : document.body.count)
         sink.removeAll(reserving: expected)

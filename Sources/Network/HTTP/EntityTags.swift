@@ -2,8 +2,9 @@ package import KVProtocols
 
 /// The value of `If-Match` or `If-None-Match`.
 ///
-/// A value has two representations, JSON and raw, which must not share a strong tag (RFC 9110, 8.8.1). The raw tag is
-/// the version, as in responses to writes and in 412 responses. The JSON tag is the version followed by `-json`.
+/// A stored value has two representations, JSON and raw, which must not share a strong tag (RFC 9110, 8.8.1). The tag
+/// of the raw representation is the key's version, which is also the tag in responses to writes and in 412 responses.
+/// The tag of the JSON representation is the version followed by `-json`.
 package enum EntityTags: Hashable, Sendable {
     /// The field is `*`.
     case any
@@ -49,7 +50,7 @@ package enum EntityTags: Hashable, Sendable {
         }
     }
 
-    /// Whether the version would match if its tag were strong.
+    /// Whether the list contains the version only as a weak tag, which `matchesStrongly` does not accept.
     package func isOnlyWeak(_ version: Version) -> Bool {
         if case .versions(let strong, let weak) = self {
             !strong.contains(version) && weak.contains(version)

@@ -9,7 +9,7 @@ internal import Synchronization
 package final class EventStreams: Sendable {
     package static let maximumStreams = 128
 
-    /// The client of a stream.
+    /// The client of a stream: its permissions, and a check for whether its token is still valid.
     package struct Client: Sendable {
         let grant: Grant
         let isStillGranted: @Sendable () -> Bool
@@ -24,14 +24,15 @@ package final class EventStreams: Sendable {
     /// - Parameter limit: how many streams may be open; see `StreamLimit`.
     package init(limit: Int = EventStreams.maximumStreams) { self.limit = StreamLimit(limit) }
 
-    /// Makes every stream end soon, for server shutdown. Connections are served by separate tasks, which a service's
-    /// shutdown does not reach.
+    /// Makes every stream end soon, for server shutdown. This is necessary because connections are served by separate
+    /// tasks, which the shutdown of the server's own task does not cancel.
     package func end() { isEnding.store(true, ordering: .relaxed) }
 
-    /// Whether the stream must end. Every stream's writer checks this at least twice a second.
+    /// Whether the calling stream must end. The code that writes a stream must check this at least twice a second.
     package var shouldEnd: Bool { isEnding.load(ordering: .relaxed) || Task.isCancelled }
 
-    /// Creates a streaming response, which `body` writes until it returns or the client's token is revoked.
+    /// Creates a streaming response. `body` writes the stream, which ends when `body` returns or the client's token is
+    /// revoked.
     /// - Throws: 503 if too many streams are open.
     package func stream(
         for client: Client, _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
@@ -49,7 +50,7 @@ package final class EventStreams: Sendable {
         }
     }
 
-    /// The response for a stream that has already been admitted.
+    /// Creates a streaming response without checking the stream limit, for a stream that has already been admitted.
     package static func response(
         _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) -> Response {
@@ -66,8 +67,8 @@ package final class EventStreams: Sendable {
 
 private struct TokenRevoked: Error {}
 
-/// Ends a stream when its client's token is no longer valid. The token is checked on each write, and streams write at
-/// least once a second.
+/// Ends a stream when its client's token is no longer valid. The token is checked on each write, so an idle stream ends
+/// at its next keep-alive message.
 private struct GrantedWriter: ResponseBodyWriter {
     var base: any ResponseBodyWriter
     let isStillGranted: @Sendable () -> Bool
@@ -77,7 +78,7 @@ private struct GrantedWriter: ResponseBodyWriter {
         try await base.write(buffer)
     }
 
-    /// Does nothing, because the owner of the stream ends it.
+    /// Does nothing, because `EventStreams.response` finishes the underlying writer.
     consuming func finish(_ trailingHeaders: HTTPFields?) async throws {}
 }
 

@@ -1,2 +1,2 @@
-// The routes' interfaces use the JSON scanner and writer.
+// Re-exported because the APIs for routes use the JSON scanner and writer.
 @_exported import KVJSON

@@ -3,13 +3,14 @@ internal import KVLimits
 internal import KVSecurity
 internal import NIOCore
 
-/// Offers each request on a connection to a `FastPath` first, working on the raw bytes before they reach the general
-/// path's parser. Handles one request at a time. If a client pipelines requests, or does not read earlier responses,
-/// its requests wait here and reading from the socket stops.
+/// Offers each request on a connection to a `FastPath` first, working on the raw bytes before they reach NIO's HTTP
+/// parser. Handles one request at a time. If a client pipelines requests, or does not read earlier responses, its
+/// requests wait here and reading from the socket stops.
 ///
-/// Requests that no fast path accepts go to the parser, one at a time as long as it is clear where each ends, so the
-/// next request may use the fast path again. The connection switches to the parser permanently after a request that
-/// `RequestHead.find` cannot parse, or that the client marks as its last.
+/// Requests that no fast path accepts take the general path, through the parser and Hummingbird. They are forwarded one
+/// at a time as long as it is clear where each ends, so the next request may use the fast path again. The connection
+/// switches to the general path permanently after a request that `RequestHead.find` cannot parse, or that the client
+/// marks as its last.
 final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -45,7 +46,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var hasForwarded = false
     private var isReadDeferred = false
     private var closesAfterResponse = false
-    /// Whether the client has closed its side. The general path is notified once no responses are pending here.
+    /// Whether the client has closed its side of the connection, and the later handlers have not been notified yet.
+    /// They are notified once no responses are pending here.
     private var isInputClosed = false
     /// The last accepted `Host` value, cached because the next request usually repeats it.
     private var acceptedHost: String?
@@ -100,7 +102,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         advance(context)
     }
 
-    /// Processes as many of the received bytes as possible. It loops, because a response may complete synchronously.
+    /// Processes as many of the received bytes as possible. This is a loop with a reentrancy guard, because a response
+    /// may complete synchronously.
     private func advance(_ context: ChannelHandlerContext) {
         guard !isAdvancing else { return }
         isAdvancing = true
@@ -188,7 +191,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         return true
     }
 
-    /// Whether the sender's token permits the request. If not, the general path responds.
+    /// Whether the sender's token permits the request. If it does, sets `head.grant`. If not, the general path sends
+    /// the error.
     private func isAdmitted(_ head: inout RequestHead, _ route: Route) -> Bool {
         guard let grant = serverState.security.admit(head, route.access), connection.assign(to: grant) else {
             return false
@@ -220,11 +224,11 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         finish(Problem.bodyTooSlow.document(requestID: requestID))
     }
 
-    /// Notifies the later handlers only if the read delivered data to them.
+    /// Forwards the event to the later handlers only if this read passed data to them.
     func channelReadComplete(context: ChannelHandlerContext) {
         if exchange(&hasForwarded, with: false) { return context.fireChannelReadComplete() }
-        // The later handlers are idle, so they have no reason to delay the next read. Requesting it here keeps the
-        // channel from passing its own read request through all of them.
+        // The later handlers are idle, so they have no reason to delay the next read. Request the read here, so that
+        // the channel need not pass its own read request through all of those handlers.
         if case .responding = state, received.readableBytes == 0 { context.read() }
     }
 

@@ -2,7 +2,8 @@ internal import NIOCore
 internal import NIOEmbedded
 internal import NIOHTTP1
 
-/// The parser and the encoder that Hummingbird adds to a connection. Their types are not part of its API.
+/// The pipeline contexts of the HTTP parser and encoder that Hummingbird adds to a connection. They are found by their
+/// types, which are not part of Hummingbird's API and may change.
 struct HTTPCodec {
     struct Unsupported: Error, CustomStringConvertible {
         let cause: any Error
@@ -23,8 +24,8 @@ struct HTTPCodec {
         encoder = try pipeline.context(handlerType: HTTPResponseEncoder.self)
     }
 
-    /// Tries `setUp` on an in-memory channel, so that an incompatible dependency causes a startup failure instead of
-    /// closing every connection.
+    /// Runs `setUp` on an in-memory channel, and checks that the parser and the encoder are found. An incompatible
+    /// dependency then causes a startup failure, instead of closing every connection.
     static func verify<Value: Sendable>(_ setUp: (any Channel) -> EventLoopFuture<Value>) throws(Unsupported) {
         let channel = EmbeddedChannel()
         do {

@@ -8,8 +8,8 @@ package import NIOCore
 internal import ServiceLifecycle
 
 /// The HTTP/1.1 server of nodes and controllers: routing, request IDs, origin checks, permissions, limits, problem
-/// documents and security headers. Uses Hummingbird's server without its router, which would normalize paths that
-/// contain keys.
+/// documents and security headers. Uses Hummingbird's server without its router, because the router would normalize
+/// paths, and so alter the keys in them.
 package struct HTTPServer: Service {
     private let host: String
     private let port: Int
@@ -22,9 +22,10 @@ package struct HTTPServer: Service {
     /// - Parameters:
     ///   - port: 0 selects any free port.
     ///   - hosts: the host names that clients may use for this server.
-    ///   - responses: the budget that the fast paths of `routes` use, if there are any.
+    ///   - responses: the memory budget for responses. If `routes` has fast paths, pass the budget that they use.
     ///   - clusterID: looks up the ID to compare `KV-Cluster-ID` with; returns `nil` without a cluster map.
-    ///   - deliverAudit: adds a record to the event log. If it returns `false`, the next heartbeat carries the record.
+    ///   - deliverAudit: adds an audit record to the event log. If it returns `false`, the next heartbeat carries the
+    ///     record.
     ///   - onBound: receives the port before the first request is served.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
@@ -92,8 +93,8 @@ package struct HTTPServer: Service {
         }
     }
 
-    /// Makes every response close its connection. Call it some time before graceful shutdown, while requests are still
-    /// accepted.
+    /// Makes every response close its connection from now on. Call this some time before a graceful shutdown, while
+    /// requests are still accepted.
     package func windDown() { serverState.shutdownState.begin() }
 
     private var channelConfiguration: HTTP1Channel.Configuration {
@@ -112,7 +113,7 @@ package struct HTTPServer: Service {
         let (route, label) = routes.find(request.path)
         var response = await respond(&request, route, channel)
         serverState.complete(&response.headers, requestID: id)
-        // The rest of a body that is too long or too slow is not read.
+        // Close the connection if the body is too long or too slow, because the rest of that body is not read.
         let shouldClose =
             request.body.hasMore && (response.status == .contentTooLarge || response.status == .requestTimeout)
         if shouldClose || request.closesConnection { response.headers.append(.connectionClose) }
@@ -120,11 +121,11 @@ package struct HTTPServer: Service {
         do {
             try await writer.write(response: response.head, body: omitsBody ? ResponseBody() : response.body)
         } catch {
-            // An incomplete response must close the connection. The original error is replaced because it may concern
-            // another connection, such as one to a node.
+            // An incomplete response must close the connection. The original error is not rethrown, because it may
+            // concern another connection, such as the connection to a node.
             throw ConnectionEnd()
         }
-        // The connection now accounts for the bytes that the client has not read.
+        // Release the reservation, because `ConnectionGuard` now charges the bytes that the client has not read.
         request.lease.settle(at: 0)
         serverState.metrics.count(
             label: label, status: response.status.code,
@@ -201,5 +202,5 @@ package struct HTTPServer: Service {
     }
 }
 
-/// Thrown after a response to close its connection.
+/// An error that is thrown after a response in order to close the connection.
 private struct ConnectionEnd: Error {}

@@ -3,11 +3,13 @@ internal import KVLimits
 /// The limits of one HTTP server. A request that exceeds a limit gets a 413, 431 or 408 response, or its connection is
 /// closed.
 public struct HTTPServerLimits: Hashable, Sendable {
-    /// How long a connection stays open while its request does not arrive, or its client does not read the response.
+    /// How long a connection stays open while the server waits for a request's bytes, or for the client to read the
+    /// response.
     public var idleTimeout: Duration
     /// How long a connection stays open between requests. Ignored if shorter than `idleTimeout`.
     public var keepAlive: Duration
-    /// The time allowed for receiving a body, plus one second per 64 KiB. A slower request fails with 408.
+    /// The timeout for receiving a body, which is extended by one second per 64 KiB received. A slower request fails
+    /// with 408.
     public var bodyTimeout: Duration
     /// The maximum length of one header field, in bytes.
     public var maximumHeaderFieldLength: Int

@@ -1,11 +1,12 @@
 /// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also runs the
 /// node's heartbeats and other clients.
 package enum LargeWork {
-    /// The size from which work moves to another thread. For fewer bytes, switching threads would cost more than it
-    /// saves.
+    /// The minimum size, in bytes, for which work moves to another thread. For fewer bytes, switching threads would
+    /// cost more than it saves.
     package static let minimumBytes: Int = 64 << 10
 
-    /// Runs `body` on the shared thread pool if it handles many bytes, and otherwise on the current thread.
+    /// Runs `body` on the shared thread pool if `bytes` is at least `minimumBytes`, and otherwise on the current
+    /// thread.
     package static func run<Result>(bytes: Int, _ body: () throws -> Result) async rethrows -> Result {
         guard bytes >= minimumBytes else { return try body() }
         return try await withTaskExecutorPreference(globalConcurrentExecutor) { try body() }

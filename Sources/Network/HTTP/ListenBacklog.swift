@@ -5,7 +5,7 @@ internal import NIOCore
 /// Responds to the clients that are still in the listen backlog when the server closes its socket. They may already
 /// have sent a request, and without a response could not know whether it was applied.
 enum ListenBacklog {
-    /// The total time that these clients get to read the response, which directs them to another server.
+    /// The total time that the clients in the backlog get to read the response, which directs them to another server.
     private static let timeout = TimeAmount.milliseconds(500)
     /// How long TCP handshakes in progress may take to complete.
     private static let handshakeMicroseconds: UInt32 = 100_000
@@ -14,7 +14,8 @@ enum ListenBacklog {
 
     private static let noSignal = CInt(MSG_NOSIGNAL)
 
-    /// Keeps the listening socket open after its channel closes, until the clients in its backlog have been handled.
+    /// Keeps the listening socket open after its channel closes, until the clients in its backlog have received a
+    /// response.
     static func take(whenCloses channel: any Channel, _ serverState: SharedServerState) {
         let copy = channel.eventLoop.submit {
             try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
@@ -30,9 +31,9 @@ enum ListenBacklog {
         }
     }
 
-    /// Makes the listener reject new connections but complete pending handshakes, by binding it to a nonexistent
-    /// interface. Closing it would reset connections that their clients already consider established. Requires Linux
-    /// 5.7.
+    /// Makes the listening socket reject new connections but complete pending handshakes, by binding it to a
+    /// nonexistent interface. Closing the socket would reset connections that their clients already consider
+    /// established. Requires Linux 5.7.
     private static func rejectNewConnections(_ listener: CInt) -> Bool {
         var interface = CInt.max
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
@@ -51,7 +52,7 @@ enum ListenBacklog {
             clients.append(client)
         }
         close(listener)
-        // With TLS, nothing can be sent before the handshake.
+        // A TLS server cannot respond before a TLS handshake, so it only closes the connections.
         if serverState.security.certificates == nil {
             let id = serverState.requestIDs.make()
             let document = Problem.shuttingDown.document(requestID: id)

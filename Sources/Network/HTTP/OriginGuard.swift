@@ -1,9 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 
-/// Rejects requests that another site's page could make a browser send. Such requests have a foreign `Origin`, or a
-/// content type that an HTML form can send (CVE-2018-1098), or use a host name that the other site has pointed at this
-/// server (CVE-2018-1099).
+/// Rejects requests that another site's page could make a browser send. Such a request has a foreign `Origin`, or a
+/// content type that an HTML form can send (CVE-2018-1098), or a host name that the other site has pointed at this
+/// server (DNS rebinding, CVE-2018-1099).
 enum OriginGuard {
     /// - Throws: 403 or 415.
     static func check(_ request: RequestContext, _ hosts: AcceptedHosts) throws(Problem) {

@@ -24,7 +24,7 @@ package struct Problem: Error, Sendable {
     package var headers: HTTPFields
     /// The leader that executed the request.
     package var leader: String?
-    /// Why a node is not ready, with the stable code of each message at the same index.
+    /// The reasons why a node is not ready. Each message has its stable code at the same index of `codes`.
     package var reasons: (messages: [String], codes: [String])?
 
     package init(
@@ -81,8 +81,8 @@ package struct Problem: Error, Sendable {
         json.endArray()
     }
 
-    /// `detail` truncated to about 2 KiB, because it may quote the client's input. The end is kept, because it gives
-    /// the fix.
+    /// `detail` shortened to about 2 KiB, because it may quote the client's input. The middle is omitted, because the
+    /// end of a message states the fix.
     private var shortenedDetail: String {
         guard detail.utf8.count > 2_048 else { return detail }
         return String(decoding: detail.utf8.prefix(1_536), as: UTF8.self) + "…"
@@ -142,7 +142,8 @@ extension Problem {
 
     static let shuttingDown = serviceUnavailable("not_ready", "the server is shutting down; use another server")
 
-    /// The response to an idle connection. It has the same code as `bodyTooSlow`, which released clients already retry.
+    /// The response that is sent before an idle connection is closed. It has the same code as `bodyTooSlow`, because
+    /// released clients already retry after that code.
     static let idleTimeout = Problem(
         .requestTimeout, "body_too_slow",
         "the connection timed out before a request arrived; retry on a new connection",

@@ -44,7 +44,7 @@ package struct PrometheusText {
         sample(name + "_count", labels, total)
     }
 
-    /// The text escaped as the value of a label.
+    /// Escapes `text` for use as the value of a label.
     package static func escaped(_ text: String) -> String {
         text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
     }

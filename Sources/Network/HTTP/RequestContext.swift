@@ -4,7 +4,7 @@ package import KVLimits
 package import KVSecurity
 package import NIOCore
 
-/// One request on the general path. Confined to one task.
+/// One request on the general path, which handles every request that no `FastPath` accepts. Confined to one task.
 package struct RequestContext {
     package let method: HTTPRequest.Method
     package let headers: HTTPFields
@@ -21,13 +21,13 @@ package struct RequestContext {
     /// The connection's event loop.
     package var loop: any EventLoop { channel.eventLoop }
     package var streamOutlet: StreamOutlet? { StreamOutlet(channel) }
-    /// The memory reserved for the response.
+    /// The reservation for the response in the server's memory budget.
     package private(set) var lease: MemoryLease
     /// This server's request metrics.
     package let metrics: RequestMetrics
     /// The sender's permissions, set before an endpoint sees the request.
     package private(set) var grant = Grant.nothing
-    /// Whether the grant is still valid. A token may be revoked while a response is being sent.
+    /// A check that returns whether `grant` is still valid. A token may be revoked while a response is being sent.
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
@@ -59,7 +59,8 @@ package struct RequestContext {
         body = BodyReader(request, limits: serverState.limits)
     }
 
-    /// Records the sender, and charges the body and the response to the sender's shares of the memory budgets.
+    /// Records the sender's permissions, and creates the memory leases for the body and the response. A read-only
+    /// token's leases count against its share of the budgets.
     mutating func admit(_ grant: Grant, to route: Route, _ serverState: SharedServerState) {
         self.grant = grant
         if let reader = grant.reader { lease = MemoryLease(serverState.responses, reader: reader) }
@@ -80,7 +81,7 @@ package struct RequestContext {
     }
 
     /// Checks that the body is a complete value without a content coding. Storing a partial body would replace a value
-    /// with a fragment of it, and compressed bytes would go unnoticed until a client reads them.
+    /// with a fragment of it, and storing a compressed body would go unnoticed until a client reads the value.
     /// - Throws: 400 for a partial body (RFC 9110, 14.5), 415 for a content coding (RFC 9110, 8.4).
     func requirePlainBody() throws(Problem) {
         if headers[.contentRange] != nil {

@@ -1,7 +1,8 @@
 internal import HTTPTypes
 internal import NIOCore
 
-/// Finds request heads in a connection's byte stream.
+/// Parses request heads from a connection's byte stream, for the fast path. Whatever this parser does not accept is
+/// left to the general path, which uses NIO's parser.
 ///
 /// To prevent request smuggling, this parser accepts only syntax that all parsers interpret alike, without the
 /// deviations that RFC 9112 lets a server tolerate. A client therefore cannot make this parser and the general parser
@@ -12,7 +13,8 @@ extension RequestHead {
         var head: RequestHead
         /// The length in bytes, including the empty line. A body of `head.contentLength` bytes follows.
         var length: Int
-        /// Whether the head needs no further checks: it has no `Origin`, form content type or repeated field.
+        /// Whether the head needs none of the checks that only the general path makes. For example, it has no `Origin`,
+        /// form content type or repeated field.
         var isPlain: Bool
     }
 
@@ -93,7 +95,7 @@ private struct HeadReader {
 
     /// Parses `METHOD /target HTTP/1.1`.
     private mutating func requestLine() throws(RequestHead.NeedsGeneralParser) -> RequestHead? {
-        // Bytes that can't become a method are rejected before the line is complete.
+        // Parse the method first, so that bytes that cannot begin a method are rejected before the line is complete.
         let method = try method()
         guard let line = try line() else { return nil }
         let version: StaticString = " HTTP/1.1"
@@ -171,7 +173,8 @@ private struct HeadReader {
             if id == nil || head.clusterID != nil { isPlain = false }
             head.clusterID = id
         case 14 where isName(name, "content-length"):
-            // Parsers differ in what they tolerate around a length.
+            // Accept only one length, of digits without trailing whitespace, because parsers differ in what else they
+            // tolerate.
             guard !hasLength, value.upperBound == line.upperBound, let length = number(value) else {
                 throw RequestHead.NeedsGeneralParser()
             }
@@ -199,14 +202,14 @@ private struct HeadReader {
         guard range.count == expected.utf8CodeUnitCount else { return false }
         let letters = expected.utf8Start
         for offset in 0..<range.count {
-            // For the bytes that a line can contain, setting this bit only lowercases letters, and leaves "-"
-            // unchanged.
+            // Setting bit 0x20 lowercases a letter and leaves "-" unchanged. It cannot turn any other byte that a line
+            // may contain into a lowercase letter or "-".
             guard bytes[range.lowerBound + offset] | 0x20 == letters[offset] else { return false }
         }
         return true
     }
 
-    /// A number of 1 to 15 digits.
+    /// Parses a decimal number of 1 to 15 digits.
     private func number(_ range: Range<Int>) -> Int? {
         guard (1...15).contains(range.count) else { return nil }
         var result = 0

@@ -9,7 +9,7 @@ package struct RequestHead: Sendable {
     /// The part after the first `?`, as it was sent.
     package let query: Substring?
     package internal(set) var accept: String?
-    /// The `Host` field; set by `find` only.
+    /// The `Host` field. Only `find`, the fast path's parser, sets it.
     var host: String?
     package internal(set) var contentType: String?
     package internal(set) var ifMatch: String?
@@ -17,7 +17,7 @@ package struct RequestHead: Sendable {
     package internal(set) var requestID: String?
     package internal(set) var contentLength = 0
     var authorization: String?
-    /// The `KV-Cluster-ID` field; set by `find` only.
+    /// The `KV-Cluster-ID` field. Only `find` sets it.
     var clusterID: UInt64?
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
@@ -38,7 +38,7 @@ package struct RequestHead: Sendable {
         contentLength = request.body.declaredLength ?? 0
     }
 
-    /// Creates a head read from bytes; for `RequestHead.find` only.
+    /// Creates a head without header fields. Only `RequestHead.find` uses this, and then adds the fields.
     init(_ method: HTTPRequest.Method, path: String, query: String?) {
         self.method = method
         self.path = path[...]

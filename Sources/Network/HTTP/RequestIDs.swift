@@ -1,7 +1,7 @@
 internal import Synchronization
 
-/// Generates IDs for requests that have none: a random per-process prefix and a counter. They are short enough for a
-/// `String` to store without a heap allocation.
+/// Generates IDs for requests that have none. An ID consists of a random per-process prefix and a counter, and is short
+/// enough for a `String` to store without a heap allocation.
 final class RequestIDs: Sendable {
     private static let digits: StaticString = "0123456789abcdefghijklmnopqrstuvwxyz"
     private static let prefixLength = 7

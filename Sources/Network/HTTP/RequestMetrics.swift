@@ -5,7 +5,8 @@ internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Counts and times requests per route class. The set of classes is fixed, so the number of labels is bounded.
+/// Counts and times requests by the label of their route. The set of labels is fixed, so the number of time series is
+/// bounded.
 package final class RequestMetrics: Sendable {
     /// The upper bounds of the histogram's buckets, in microseconds.
     private static let bounds: [UInt64] = [

@@ -1,16 +1,18 @@
 internal import HTTPTypes
 package import KVSecurity
 
-/// The permissions that a route requires of a request's sender. The service also checks that the sender's grant covers
-/// the keys of the request.
+/// The permissions that a route requires of a request's sender. Whether the sender's grant covers the keys of the
+/// request is checked separately, when the request is executed.
 package enum RequiredAccess: Hashable, Sendable {
-    /// No token is required. The probes of container platforms have none, and these routes reveal almost nothing.
+    /// No token is required. The health probes of container platforms send no token, and these routes reveal almost
+    /// nothing.
     case nothing
     /// Read permission for GET and HEAD, and the given permission for other methods.
     case reading(orChanging: Grant.Rights)
     /// Admin permission for every method.
     case admin
-    /// The sender must be one of the cluster's processes. The endpoint checks which one.
+    /// The sender must be one of the cluster's processes: a node or the controller. The endpoint checks which process
+    /// it is.
     case process
 
     /// - Throws: 403 when the grant is not sufficient.

@@ -33,7 +33,7 @@ extension Route {
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
     }
 
-    /// A read-only path without parameters.
+    /// Creates a read-only route that accepts no query parameters.
     package static func get(
         _ path: StaticString, label: String = "other", access: RequiredAccess = .reading(orChanging: .read),
         respond: @escaping @Sendable (RequestContext) async throws -> Response

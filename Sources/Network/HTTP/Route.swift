@@ -15,8 +15,8 @@ package struct Route: Sendable {
     let fastPath: (any FastPath)?
     let respond: @Sendable (RequestContext) async throws -> Response
 
-    /// - Parameter respond: an error that it throws becomes a problem document. A `Problem` is sent as is, and any
-    ///   other error as a 500.
+    /// - Parameter respond: the endpoint. An error that it throws becomes a problem document: a `Problem` is sent as
+    ///   is, and any other error as a 500.
     package init(
         _ pattern: StaticString, label: String, access: RequiredAccess, inputs: RouteInputs.Table = [.get: []],
         fastPath: (any FastPath)? = nil,
@@ -31,7 +31,8 @@ package struct Route: Sendable {
         self.respond = respond
     }
 
-    /// The same route with a wrapper around its endpoint.
+    /// Returns the same route with a middleware around its endpoint. The middleware receives the request and the
+    /// endpoint.
     package func responding(
         _ around:
             @escaping @Sendable (RequestContext, @Sendable (RequestContext) async throws -> Response) async throws
@@ -71,8 +72,8 @@ package struct Routes: Sendable {
     private let labelIndices: [Int]
 
     /// - Parameters:
-    ///   - routes: the first one that matches a path handles it.
-    ///   - rest: handles all other paths.
+    ///   - routes: the routes, in order of precedence. The first route that matches a path handles it.
+    ///   - rest: the route for all other paths.
     package init(_ routes: [Route], otherwise rest: Route) {
         all = routes + [rest]
         var labels: [String] = []

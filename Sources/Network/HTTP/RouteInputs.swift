@@ -1,8 +1,9 @@
 package import HTTPTypes
 internal import NIOCore
 
-/// The optional parts of a request that an endpoint supports. The server rejects a request with any other part before
-/// the endpoint runs. `QueryParameters` and `JSONScanner` do the same for query parameters and JSON fields.
+/// The optional parts of a request that an endpoint supports: a body, and certain headers. The server rejects a request
+/// with an unsupported part before the endpoint runs. `QueryParameters` and `JSONScanner` do the same for query
+/// parameters and JSON fields.
 package struct RouteInputs: OptionSet, Sendable {
     /// The inputs for each method of a route. The entry for `GET` also covers `HEAD`. The endpoint rejects unlisted
     /// methods.
@@ -17,12 +18,12 @@ package struct RouteInputs: OptionSet, Sendable {
     package static let ifNoneMatch = RouteInputs(rawValue: 4)
     package static let lastEventID = RouteInputs(rawValue: 8)
 
-    /// The table of `/kv/*`, on nodes and on the controller.
+    /// The inputs of `/kv/*`, on nodes and on the controller.
     package static let key: Table = [
         .get: [.ifMatch, .ifNoneMatch], .put: [.body, .ifMatch, .ifNoneMatch], .delete: [.ifMatch, .ifNoneMatch],
         .post: .body,
     ]
-    /// The tables of `/keys` and `/ttl/*`.
+    /// The inputs of `/keys`.
     package static let keys: Table = [.get: [], .delete: []]
     package static let ttl: Table = [.get: [], .put: [.body, .ifMatch], .delete: .ifMatch]
 
@@ -31,12 +32,12 @@ package struct RouteInputs: OptionSet, Sendable {
         let isRead = request.method == .get || request.method == .head
         for field in request.headers { try check(field, isRead: isRead) }
         guard !contains(.body), request.body.hasMore else { return }
-        // Some HTTP libraries send an empty document when they have nothing to send.
+        // Accept an empty body, `{}` and `null`, which some HTTP libraries send when they have nothing to send.
         do {
             let text = String(buffer: try await request.body.collect(upTo: 64)).filter { !$0.isWhitespace }
             if ["", "{}", "null"].contains(text) { return }
         } catch let problem as Problem where problem.status == .contentTooLarge {
-            // A long body is rejected for the same reason as a short one.
+            // Continue to the error below, because a long body is as unexpected as a short one.
         }
         throw Self.rejection(
             "unexpected_body", "this request does not take a body; pass options as query parameters or headers")

@@ -17,7 +17,8 @@ public struct ServerSecurity: Sendable {
     }
 
     /// Loads the security settings of the cluster process `name`.
-    /// - Parameter directory: the directory that `kv security init` created; `nil` has the same effect as `none`.
+    /// - Parameter directory: the directory that `kv security init` created. With `nil`, the result is
+    ///   `ServerSecurity.none`.
     /// - Throws: `SecurityError`
     public init(directory: String?, name: String) throws(SecurityError) {
         certificates = try directory.map { directory throws(SecurityError) in

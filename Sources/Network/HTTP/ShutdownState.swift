@@ -1,7 +1,7 @@
 internal import Synchronization
 
-/// Tracks whether a server is about to close. Every response then closes its connection, so that clients have no open
-/// connections left when the server closes.
+/// Tracks whether a server is about to shut down, and how many of its sockets are open. Once shutdown has begun, every
+/// response closes its connection, so that clients have no open connections left when the server stops.
 final class ShutdownState: Sendable {
     private let hasBegun = Atomic<Bool>(false)
     private let sockets = Atomic(0)
@@ -17,8 +17,8 @@ final class ShutdownState: Sendable {
     func socketClosed() { sockets.subtract(1, ordering: .relaxed) }
 
     /// Waits up to 5 s for all sockets to close. Hummingbird does not wait for connections that arrived at the last
-    /// moment, and exiting would reset them. Ignores cancellation, because a node that restarts within its process
-    /// binds the same port next.
+    /// moment, and exiting would reset them. The wait ignores cancellation, because a node that restarts within the
+    /// same process binds the same port immediately afterwards.
     func awaitSockets() async {
         await Task {
             let deadline = ContinuousClock.now + .seconds(5)

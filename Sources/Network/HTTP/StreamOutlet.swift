@@ -1,7 +1,7 @@
 package import NIOCore
 
-/// Writes to a connection's open event stream without involving the stream's task, and bypasses the handlers that only
-/// forward a body.
+/// Writes events directly to the connection of an open event stream. This avoids waking the stream's task, and bypasses
+/// the channel handlers that would only forward the bytes.
 package struct StreamOutlet: Sendable {
     private let connection: NIOLoopBound<ConnectionGuard>
 
@@ -13,13 +13,14 @@ package struct StreamOutlet: Sendable {
         connection = NIOLoopBound(handler, eventLoop: channel.eventLoop)
     }
 
-    /// The connection's event loop. Use the outlet only on this loop.
+    /// The connection's event loop. Use this value only on that loop.
     package var loop: any EventLoop { connection.eventLoop }
 
-    /// Whether `write` may be called. It is `false` while the client lags, so that the stream's task waits for the
-    /// client.
+    /// Whether `write` may be called. It is `false` while the client lags. The stream's task must then do the writing,
+    /// because it can wait for the client.
     package var isReady: Bool { connection.value.canWriteChunk }
 
-    /// - Parameter text: not empty, and at most `MemoryBudget.exemptBytes`.
+    /// Writes `text` as one chunk of the response.
+    /// - Parameter text: must not be empty, or longer than `MemoryBudget.exemptBytes`.
     package func write(_ text: ByteBuffer) { connection.value.send(chunk: text) }
 }

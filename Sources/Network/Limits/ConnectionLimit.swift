@@ -1,13 +1,13 @@
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the connections of read-only tokens to their `Shares` of a server's connections.
+/// Limits read-only tokens to a share of a server's connections, as defined by `Shares`.
 package final class ConnectionLimit: Sendable {
     private let shares: Mutex<Shares>
 
     package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
 
-    /// Admits one connection of the read-only token `reader`. Returns `nil` if the limit has been reached.
+    /// Admits one connection of the read-only token with this name. Returns `nil` if the limit has been reached.
     package func acquirePermit(for reader: String) -> Permit? {
         let isAdmitted = shares.locked { shares in
             guard shares.admits(reader) else { return false }

@@ -1,9 +1,9 @@
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the memory of one server's request bodies, or of the responses that it is building or sending.
+/// Limits the memory of one server's request bodies, or of the responses that the server is building or sending.
 ///
-/// Reservations succeed until the limit is reached; see `Shares`.
+/// Reservations succeed until the limit is reached. Read-only tokens get only a share of the limit; see `Shares`.
 package final class MemoryBudget: Sendable {
     package static let defaultLimit = 256 << 20
     /// The number of bytes of each lease that are not counted, so that small requests still work while large ones are
@@ -37,13 +37,13 @@ package final class MemoryBudget: Sendable {
     }
 }
 
-/// One request's share of a `MemoryBudget`, released with the last reference to it.
+/// One request's reservation in a `MemoryBudget`. It is released with the last reference to this object.
 public final class MemoryLease: Sendable {
     private let budget: MemoryBudget
     private let reader: String?
     private let size = Mutex(0)
 
-    /// - Parameter reader: see `Shares`.
+    /// - Parameter reader: the name of the client's token if that token is read-only, and otherwise `nil`.
     package init(_ budget: MemoryBudget, reader: String? = nil) {
         self.budget = budget
         self.reader = reader
@@ -60,11 +60,12 @@ public final class MemoryLease: Sendable {
     /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
     package func reserve(_ bytes: Int) -> Bool { budget.countingRejection(reserveIfFree(bytes)) }
 
-    /// Like `reserve`, for a caller that waits after a failure instead of rejecting its request.
+    /// Like `reserve`, but a failure is not counted as a rejection. For callers that wait after a failure, instead of
+    /// rejecting their request.
     package func reserveIfFree(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
 
     /// Sets the reservation to `bytes`, even if that exceeds the budget. Use this for a response that can no longer be
-    /// rejected.
+    /// rejected, or with 0 to release the reservation.
     package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
 
     private func resize(isForced: Bool, _ newSize: (Int) -> Int) -> Bool {

@@ -1,9 +1,9 @@
 package import KVSecurity
 
-/// Tracks the use of a pool, and keeps read-only tokens from exhausting it. One such token may use half of the pool,
-/// and all of them together three quarters.
+/// Tracks the use of a pool, such as memory or connections, and keeps read-only tokens from exhausting it. One such
+/// token may use half of the pool, and all of them together three quarters.
 ///
-/// A `reader` is the name of a read-only token, or `nil` for any other client.
+/// The methods take the name of the client's token if that token is read-only, and `nil` for any other client.
 package struct Shares: Sendable {
     package let limit: Int
     package private(set) var total = 0
@@ -12,9 +12,9 @@ package struct Shares: Sendable {
 
     package init(limit: Int) { self.limit = limit }
 
-    /// Whether the client may use more of the pool. The last amount that is admitted may exceed the client's share, so
-    /// that a request of any size can succeed.
-    /// - Parameter own: the amount that the same request already holds.
+    /// Whether the client may use more of the pool. Only the current usage is checked, so the last amount that is
+    /// admitted may exceed the client's share. A request of any size can therefore succeed.
+    /// - Parameter own: the amount that the same request already holds, which is not counted against it.
     package func admits(_ reader: String?, holding own: Int = 0) -> Bool {
         let readersLimit = limit - limit / 4
         guard let reader else { return total - max(0, readersTotal - readersLimit) - own < limit }

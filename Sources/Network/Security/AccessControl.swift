@@ -4,9 +4,10 @@ internal import KVSystem
 public import Logging
 internal import Synchronization
 
-/// Authenticates a server's clients against the cluster's tokens and the tokens in a file that may change at any time.
+/// Authenticates a server's clients. The valid tokens come from two sources: the cluster's replicated `TokenLedger`,
+/// and a local token file that may change at any time.
 public final class AccessControl: Sendable {
-    /// Why a request has no grant.
+    /// The reason why authentication failed.
     public enum Refusal: Error, Hashable, Sendable {
         case missing, wrong
         /// There have been too many invalid tokens recently.
@@ -38,14 +39,15 @@ public final class AccessControl: Sendable {
     }
 
     private let path: String
-    /// The file's stamp when it was first read, because the file may change before `follow` begins.
+    /// The file's change stamp (`SecretFile.stamp`) from the first read, so that `follow` detects a change that
+    /// happened before it was called.
     private let firstStamp: [Int64]
     private let state: Mutex<State>
-    /// The sources of the tokens. They have their own lock, so that requests do not wait for a merge. Acquire this lock
-    /// before that of `state`.
+    /// The sources of the tokens. They have a separate lock, so that requests do not wait while tokens are merged.
+    /// Acquire this lock before the lock of `state`.
     private let sources: Mutex<TokenSources>
 
-    /// Reads the file.
+    /// Reads the token file at `path`.
     public init(path: String) throws(SecurityError) {
         self.path = path
         firstStamp = SecretFile.stamp(path)
@@ -64,7 +66,8 @@ public final class AccessControl: Sendable {
         return tokens
     }
 
-    /// Loads the cluster's tokens from the data directory, where `follow` saves them from now on. Call before serving.
+    /// Loads the cluster's tokens from the data directory. From then on, `follow` saves changes to that directory. Call
+    /// this before serving requests.
     package func loadClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
         let path = TokenReplica.path(inDataDirectory: directory)
         let stored = try TokenReplica.read(path)
@@ -74,19 +77,19 @@ public final class AccessControl: Sendable {
 
     package var report: TokenReport { sources.locked { $0.report } }
 
-    /// Applies the controller's response to `report` immediately. Does no I/O.
+    /// Immediately applies the ledger with which the controller responded to `report`. Does no I/O.
     package func receive(_ ledger: TokenLedger?) {
         guard let ledger else { return sources.locked { $0.receive(nil) } }
         update { $0.receive(ledger) }
     }
 
-    /// Call when no controller has responded to `report`.
+    /// Records that no controller has responded to `report`.
     package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
 
-    /// Applies the revocations in another node's ledger. Only the controller can determine whether that node may add
-    /// tokens.
-    /// - Parameter isVerified: whether that node is known to be a member. If not, its revocations apply only in this
-    ///   process, until `endSuspensions`.
+    /// Applies the revocations in another node's ledger. New tokens in that ledger are ignored, because only the
+    /// controller can determine whether that node may add tokens.
+    /// - Parameter isVerified: whether that node is known to be a member. If not, its revocations only suspend the
+    ///   tokens in this process, until `endSuspensions` is called.
     package func applyRevocations(of ledger: TokenLedger, isVerified: Bool) {
         update { $0.revoke(ledger.revoked, isVerified: isVerified) }
     }
@@ -119,8 +122,8 @@ public final class AccessControl: Sendable {
         }
     }
 
-    /// Returns the permissions of the sender of this `Authorization` field. Costs one lock and one hash, and takes the
-    /// same time regardless of where a token differs from the valid token.
+    /// Returns the permissions of the sender of this `Authorization` field. Costs one lock and one hash. The comparison
+    /// takes constant time, so timing does not reveal where a token differs from the valid token.
     public func grant(authorization field: String?) throws(Refusal) -> Grant {
         guard let token = field.flatMap({ AccessToken.presented($0) }), !token.isEmpty else { throw .missing }
         guard let grant = grant(of: token) else { throw countFailure() }
@@ -133,8 +136,8 @@ public final class AccessControl: Sendable {
         grantIfValid(authorization: field) == earlier
     }
 
-    /// Like `grant`, but returns `nil` without a valid token and does not count the failure. For the fast path, whose
-    /// rejected requests are checked again, and for rechecking a stream.
+    /// Like `grant`, but returns `nil` without a valid token, and does not count the failure. This suits the fast path,
+    /// whose rejected requests are checked again on the general path, and the recheck of an open stream.
     public func grantIfValid(authorization field: String) -> Grant? {
         AccessToken.presented(field).flatMap { grant(of: $0) }
     }
@@ -183,8 +186,9 @@ public final class AccessControl: Sendable {
         logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
     }
 
-    /// Applies changes to the token file within about a second, until cancelled. If the file is unreadable, the tokens
-    /// stay unchanged, the error is logged once and reported by `reloadError`, and the read is retried every second.
+    /// Watches the token file until cancelled, and applies changes within about a second. If the file is unreadable,
+    /// the tokens stay unchanged, the error is logged once and reported by `reloadError`, and the read is retried every
+    /// second.
     public func follow(logger: Logger) async {
         var lastLogged = ContinuousClock.now - AccessControl.window
         var seen = (stamp: firstStamp, signals: ReloadSignal.count)

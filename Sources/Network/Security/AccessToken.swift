@@ -29,7 +29,7 @@ public struct AccessToken: Sendable {
     /// The token in an `Authorization` field: `Bearer TOKEN` or, as browsers and `curl -u :TOKEN` send it, `Basic` with
     /// the token as the password. `nil` when there is none.
     static func presented(_ field: String) -> ArraySlice<UInt8>? {
-        // Runs for every request, and bytes are much cheaper to process than characters.
+        // Work on bytes, which are much cheaper to process than characters, because this runs for every request.
         let bytes = Array(field.utf8)
         guard let space = bytes.firstIndex(of: UInt8(ascii: " ")) else { return nil }
         let rest: ArraySlice<UInt8> = bytes[space...].drop { $0 == UInt8(ascii: " ") }

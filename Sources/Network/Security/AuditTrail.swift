@@ -5,11 +5,12 @@ internal import Synchronization
 
 /// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
 package final class AuditTrail: Sendable {
-    /// The maximum number of queued records while no controller accepts them. Beyond it, the oldest routine record is
-    /// dropped, or else the oldest record. Its log line remains.
+    /// The maximum number of queued records while no controller accepts them. When the queue is full, the oldest record
+    /// of a routine action (`AuditRecord.isRoutine`) is dropped, or else the oldest record. The dropped record's log
+    /// line remains.
     static let capacity = 1_000
 
-    /// The field that only the log lines of audit records have.
+    /// The metadata key of an audit record's ID. Only the log lines of audit records have this key.
     package static let idField = "kv.audit"
 
     /// The gap in milliseconds after which the next request of a multi-request action is treated as a new action.
@@ -49,8 +50,8 @@ package final class AuditTrail: Sendable {
         }
     }
 
-    /// Records one request of a multi-request action, such as a prefix delete.
-    /// - Parameter now: monotonic milliseconds.
+    /// Records one request (page) of a multi-request action, such as a prefix delete.
+    /// - Parameter now: the time of a monotonic clock, in milliseconds.
     /// - Returns: whether this process has recently seen another request of the same action.
     package func notePage(of action: String, now: UInt64) -> Bool {
         lastPages.locked { pages in
@@ -60,7 +61,7 @@ package final class AuditTrail: Sendable {
         }
     }
 
-    /// The oldest records for the next heartbeat; `nil` if there are none.
+    /// The oldest queued records, to be sent with the next heartbeat; `nil` if there are none.
     package var batch: [AuditRecord]? { queue.locked { $0.isEmpty ? nil : Array($0.prefix(AuditRecord.batchSize)) } }
 
     package func confirm(_ batch: [AuditRecord]) {

@@ -3,13 +3,13 @@ internal import KVSystem
 package import NIOSSL
 internal import Synchronization
 
-/// The CA file of a client, which is reloaded when it changes. While it is missing or invalid, the last valid content
-/// stays in use.
+/// A client's CA certificate file, which is reloaded when it changes. While the file is missing or invalid, its last
+/// valid content stays in use.
 package final class AuthorityFile: Sendable {
     /// The TLS settings for one version of the file.
     package struct Trust: Sendable {
         package let configuration: TLSConfiguration
-        /// 0 for the first version.
+        /// The number of times that the file has been reloaded, starting at 0.
         package let generation: Int
     }
 
@@ -41,7 +41,8 @@ package final class AuthorityFile: Sendable {
             guard forceCheck || now >= state.checkedAt + Self.interval else { return state.trust }
             state.checkedAt = now
             let stamp: [Int64] = SecretFile.stamp(path)
-            // A file that is being replaced is read again at the next check. If it stays invalid, handshakes fail.
+            // Ignore the error, because the file may be in the middle of being replaced, and is read again at the next
+            // check. If the file stays invalid, handshakes fail.
             guard stamp != state.stamp, let loaded = try? ClusterCertificates.client(authority: path) else {
                 return state.trust
             }

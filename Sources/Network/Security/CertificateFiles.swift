@@ -1,7 +1,7 @@
 internal import FoundationEssentials
 import NIOSSL
 
-/// The contents of a process's `ca.crt`, certificate and key, prepared for connections.
+/// The contents of a process's `ca.crt`, certificate and key, and the TLS configurations that are built from them.
 struct CertificateFiles {
     let client: TLSConfiguration
     let end: Date
@@ -50,7 +50,8 @@ struct CertificateFiles {
         }
     }
 
-    /// Why a peer with the same `ca.crt` and clock would now reject the certificate; `nil` if it would not.
+    /// Returns the reason why a peer with the same `ca.crt` and clock would reject the certificate now; `nil` if the
+    /// peer would accept it.
     func defect(forProcess name: String) -> String? {
         let (now, start) = (Date(), Date(timeIntervalSince1970: TimeInterval(certificate.notValidBefore)))
         if now < start {

@@ -1,7 +1,7 @@
 import Glibc
 import NIOSSL
 
-/// The host names and addresses at which clients accept a certificate.
+/// The host names and IP addresses for which a certificate is valid: its subject alternative names.
 struct CertifiedHosts {
     private var names: [String] = []
     private var addresses: [[UInt8]] = []

@@ -18,7 +18,8 @@ public final class ClusterCertificates: Sendable {
     /// The name of this process.
     package let name: String
     private let paths: [String]
-    /// The files' stamps when they were first read, because the files may change before `follow` begins.
+    /// The files' change stamps (`SecretFile.stamp`) from the first read, so that `follow` detects a change that
+    /// happened before it was called.
     private let firstStamps: [[Int64]]
     private let content: Mutex<CertificateFiles>
     private let lastProblem = Mutex<String?>(nil)
@@ -28,8 +29,8 @@ public final class ClusterCertificates: Sendable {
     /// The TLS configuration for clients of this cluster's HTTP servers. It presents this process's certificate, and
     /// requires the server's certificate to match the requested name or address.
     public var client: TLSConfiguration { content.locked { $0.client } }
-    /// The same as `client` once renewed files have been loaded, and `nil` before that. An HTTP client that was created
-    /// with the original configuration must pass this one with each request.
+    /// The same configuration as `client` once renewed files have been loaded, and `nil` before that. An HTTP client
+    /// that was created with the original configuration must pass this value with each request.
     public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
     /// When this process's certificate expires.
     public var end: Date { content.locked { $0.end } }
@@ -39,17 +40,18 @@ public final class ClusterCertificates: Sendable {
     /// Why new certificate files were not loaded, or why peers reject the certificate in use. `follow` updates this.
     package var problem: String? { lastProblem.locked { $0 } }
 
-    /// The given host names and addresses for which the certificate in use is not valid.
+    /// Returns those of `hosts`, which are host names or addresses, for which the certificate in use is not valid.
     package func uncoveredHosts(_ hosts: [String]) -> [String] {
         let certified: CertifiedHosts = content.locked { $0.hosts }
         return hosts.filter { !certified.contains($0) }
     }
 
-    /// - Throws: `SecurityError`, also if other users can read the key.
+    /// Loads the certificate files of the process `name` from `directory`.
+    /// - Throws: `SecurityError` if a file cannot be loaded, or if other users can read the key.
     public init(directory: String, name: String) throws(SecurityError) {
         self.name = name
-        // Fall back to `tls.crt`: the pods of a StatefulSet share their mount paths, so the files cannot be named after
-        // a pod.
+        // If `NAME.crt` does not exist, fall back to `tls.crt`. The pods of a Kubernetes StatefulSet share their mount
+        // paths, so the files cannot be named after a pod.
         let isGeneric: Bool =
             SecretFile.stamp("\(directory)/\(name).crt").isEmpty && !SecretFile.stamp("\(directory)/tls.crt").isEmpty
         let stem: String = isGeneric ? "tls" : name
@@ -58,7 +60,7 @@ public final class ClusterCertificates: Sendable {
         content = Mutex(try CertificateFiles(paths))
     }
 
-    /// The earliest expiry.
+    /// Returns the earliest expiry time of the certificates.
     static func end(of certificates: some Sequence<NIOSSLCertificate>) -> Date {
         Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }
@@ -149,7 +151,7 @@ public final class ClusterCertificates: Sendable {
         clientConfiguration(try certificates(authority))
     }
 
-    /// The configuration for a node that has not saved its credentials yet. All arguments are PEM texts.
+    /// The TLS configuration for a node that has not saved its credentials yet. All arguments are PEM texts.
     package static func client(ca: String, certificate: String, key: String) throws -> TLSConfiguration {
         var client = clientConfiguration(try NIOSSLCertificate.fromPEMBytes(Array(ca.utf8)))
         client.certificateChain = try NIOSSLCertificate.fromPEMBytes(Array(certificate.utf8)).map { .certificate($0) }
@@ -203,8 +205,8 @@ public final class ClusterCertificates: Sendable {
 
     // MARK: Connections
 
-    /// Registers a connection. If it relies on a certificate, it is closed when a CA is removed. Call this before
-    /// creating the TLS handler.
+    /// Registers a connection, so that it is closed when a CA is removed if it was authenticated by a certificate. Call
+    /// this before creating the TLS handler.
     package func track(_ channel: any Channel, isPeer: Bool) { connections.add(channel, isPeer: isPeer) }
 
     /// Whether no CA has been removed since the call to `track`.
@@ -234,8 +236,8 @@ extension Channel {
         }
     }
 
-    /// The peer's credential, which has no names whenever `certifiedNames` is empty. Call only on the channel's event
-    /// loop.
+    /// The names and the start of validity of the peer's certificate. The result has no names whenever `certifiedNames`
+    /// is empty. Call only on the channel's event loop.
     package func credential() -> Credential {
         let certificate: NIOSSLCertificate? = try? pipeline.syncOperations.nioSSL_peerCertificate()
         return Credential(

@@ -1,6 +1,6 @@
 /// The permissions of a request's sender.
 public struct Grant: Hashable, Sendable {
-    /// Each level includes the previous ones.
+    /// A permission level. Each level includes the previous levels.
     public enum Rights: String, CaseIterable, Comparable, Codable, Sendable {
         /// Allows reading values, listing and watching keys, and viewing the cluster's state.
         case read

@@ -4,7 +4,7 @@ import KVEssentials
 import KVProtocols
 import KVSystem
 
-/// Runs the `openssl` command. File names are relative to `directory`.
+/// Issues certificates by running the `openssl` command. File names are relative to `directory`.
 struct OpenSSL {
     /// A certificate to issue, with a new key.
     struct CertificateSpec {
@@ -12,7 +12,7 @@ struct OpenSSL {
         let subject: [String]
         /// The lines of the X.509 extensions.
         let extensions: [String]
-        /// In seconds since 1970.
+        /// The validity period, in seconds since 1970.
         let validity: ClosedRange<Int>
     }
 
@@ -34,7 +34,7 @@ struct OpenSSL {
         try require(["req", "-new"] + common + Self.newKey + ["-keyout", "\(stem).key", "-out", request])
         let signer =
             isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
-        // Before OpenSSL 3.4, no other subcommand can set the start date.
+        // Sign with `openssl ca`, because before OpenSSL 3.4 no other subcommand can set the start date.
         let dates = [
             "-startdate", Self.date(spec.validity.lowerBound), "-enddate", Self.date(spec.validity.upperBound),
         ]
